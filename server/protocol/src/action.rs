@@ -1,120 +1,134 @@
-//! Actions: what an operator asks for, the plan that a person reads, and what came of it.
+//! Actions, their plans and their results.
 
 mod items;
 mod plan;
 mod refusal;
+mod znodes;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{RevisionId, SessionId, ZnodePath, Zxid};
+use crate::{AclEntry, RevisionId, SessionId, ZnodePath, Zxid};
 
-pub use items::{Batch, DeadLetter, Due, GiveBack, Place, Put, Requeue, Restore, Return};
-pub use plan::{Clause, Confirm, Excluded, Identity, Plan, Step};
+pub use items::{Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition};
+pub use plan::{Confirmation, ExcludedZnode, ExpectedZnode, Plan, PlanMessage, Step};
 pub use refusal::{Refusal, RefusalCode};
+pub use znodes::{Create, CreateMode, SetAcl, SetData};
 
-/// What an operator asks for: the deed, and the znode as the operator saw it.
+/// What an operator requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Action {
-    /// Delete the znode of a lock's holder, so that the next contender acquires.
+    /// Delete the holder's znode, so that the next contender acquires the lock.
     Release(Target),
-    /// Ask the holder of a lock of Curator's to let go, by writing `__REVOKE__` as the data of its znode.
+    /// Ask the holder of a Curator lock to release it, by writing `__REVOKE__` as the data of its znode.
     Revoke(Target),
-    /// Release everything that a session holds, in one transaction.
-    Evict(Owner),
-    /// Delete the one znode that lets a lock go on which is stuck for a reason that a finding names.
+    /// Release all locks of a session in one transaction.
+    Evict(SessionTarget),
+    /// Delete the znode that blocks a lock, as named by a finding.
     Cure(Target),
-    /// Give a queue item a new name at the tail or the head, with the same data and ACL.
+    /// Replace an item by a new one at the tail or the head, with the same data and ACL.
     Requeue(Requeue),
-    /// Give an item that a consumer has taken back to its queue.
+    /// Return an item that a consumer has taken to its queue.
     GiveBack(GiveBack),
-    /// Set a queue item aside, where no consumer looks.
+    /// Move an item to the dead letters.
     DeadLetter(DeadLetter),
-    /// Put what was set aside back at the tail of its queue.
+    /// Return a dead letter to the tail of its queue.
     Replay(Target),
-    /// Delete a queue item, or what was set aside.
+    /// Delete an item, a dead letter, or any znode without children.
     Delete(Target),
+    /// Delete a znode and everything below it.
+    DeleteTree(Target),
+    /// Create a znode.
+    Create(Create),
+    /// Replace the data of a znode.
+    SetData(SetData),
+    /// Replace the ACL of a znode.
+    SetAcl(SetAcl),
     /// Put a new item into a queue.
     Put(Put),
-    /// Make what an action deleted again.
+    /// Restore what an action deleted.
     Restore(Restore),
-    /// Several in one transaction.
+    /// Several actions in one transaction.
     Batch(Batch),
 }
 
-/// A session as the owner of what it holds.
+/// A session whose locks are released.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Owner {
-    /// Which.
+pub struct SessionTarget {
+    /// The id of the session.
     pub session: SessionId,
 }
 
-/// The znode that was seen.
+/// A znode as the operator saw it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Target {
-    /// Where it is.
+    /// Its path.
     pub path: ZnodePath,
-    /// The transaction that created it: a namesake that lives later has another.
+    /// The transaction that created it, which tells it from a later znode of the same name.
     pub czxid: Zxid,
     /// Its data version.
     pub version: i32,
-    /// The session that owns it; absent for a persistent znode.
+    /// The session that owns it. Absent for a persistent znode.
     #[serde(default)]
     pub session: Option<SessionId>,
 }
 
-/// What came of executing a plan.
+/// The outcome of an execution.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// It was done.
+    /// It was executed.
     Done,
     /// Nothing was changed.
     Refused,
-    /// The connection was lost and the outcome is not known yet; the audit log will say.
+    /// The connection was lost, so the outcome is not known yet. The audit log will show it.
     Unknown,
 }
 
 /// The answer to an execution.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Executed {
-    /// What came of it.
+pub struct ExecutionResult {
+    /// The outcome.
     pub outcome: Outcome,
     /// Why it was refused.
     pub refusal: Option<Refusal>,
-    /// The revision at which the mirror shows the outcome, or the newest when it could not be waited for.
+    /// The revision in which the mirror shows the outcome, or the newest one if that takes too long.
     pub revision: RevisionId,
     /// The entry of the audit log.
     pub audit_id: String,
-    /// The znode that was created, if one was.
+    /// The znode that was created, if any.
     pub created: Option<ZnodePath>,
-    /// Of a request to let go that was written: whether the znode went within ten seconds. `None` of all other actions.
+    /// After a request to release: whether the holder released the lock within ten seconds. `None` for other actions.
     #[serde(default)]
     pub gone: Option<bool>,
 }
 
 impl Action {
-    /// The znode that it is about as it was seen, where it is about one that must be there.
+    /// The znode that must exist, if the action is about one.
     pub fn target(&self) -> Option<&Target> {
         match self {
             Self::Release(target)
             | Self::Revoke(target)
             | Self::Cure(target)
             | Self::Replay(target)
-            | Self::Delete(target) => Some(target),
+            | Self::Delete(target)
+            | Self::DeleteTree(target) => Some(target),
             Self::Requeue(Requeue { target, .. })
+            | Self::SetData(SetData { target, .. })
+            | Self::SetAcl(SetAcl { target, .. })
             | Self::GiveBack(GiveBack { target, .. })
             | Self::DeadLetter(DeadLetter { target, .. }) => Some(target),
-            Self::Evict(_) | Self::Put(_) | Self::Restore(_) | Self::Batch(_) => None,
+            Self::Evict(_) | Self::Put(_) | Self::Create(_) | Self::Restore(_) | Self::Batch(_) => None,
         }
     }
 
-    /// Where it was asked for: the znode or the directory that it names, if it names one.
+    /// The znode or directory that it is about.
     pub fn path(&self) -> Option<&ZnodePath> {
         match self {
             Self::Put(put) => Some(&put.queue),
+            Self::Create(create) => Some(&create.path),
             Self::Batch(batch) => batch.actions.first().and_then(Self::path),
             other => other.target().map(|target| &target.path),
         }
@@ -129,12 +143,25 @@ impl Action {
             Self::DeadLetter(_) => "dead_letter",
             Self::Replay(_) => "replay",
             Self::Delete(_) => "delete",
+            Self::DeleteTree(_) => "delete_tree",
+            Self::Create(_) => "create",
+            Self::SetData(_) => "set_data",
+            Self::SetAcl(_) => "set_acl",
             Self::Put(_) => "put",
             Self::Restore(_) => "restore",
             Self::Batch(_) => "batch",
             Self::Revoke(_) => "revoke",
             Self::Evict(_) => "evict",
             Self::Cure(_) => "cure",
+        }
+    }
+
+    /// Removes the password hashes from new ACLs.
+    fn remove_password_hashes(&mut self) {
+        match self {
+            Self::SetAcl(SetAcl { acl, .. }) => acl.iter_mut().for_each(AclEntry::remove_password_hash),
+            Self::Batch(Batch { actions }) => actions.iter_mut().for_each(Self::remove_password_hashes),
+            _ => {}
         }
     }
 }
@@ -144,14 +171,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_action_is_read_as_the_contract_writes_it() {
+    fn action_json_matches_contract() {
         let text =
             r#"{"type":"release","path":"/locks/a/x-0000000001","czxid":"7","version":0,"session":"0x1"}"#;
         let action: Action = serde_json::from_str(text).unwrap();
         assert_eq!(action.name(), "release");
         assert_eq!(action.target().and_then(|target| target.session), Some(SessionId(1)));
         let evict: Action = serde_json::from_str(r#"{"type":"evict","session":"0x1"}"#).unwrap();
-        assert_eq!(evict, Action::Evict(Owner { session: SessionId(1) }));
+        assert_eq!(evict, Action::Evict(SessionTarget { session: SessionId(1) }));
         assert_eq!((evict.target(), evict.path(), evict.name()), (None, None, "evict"));
         let persistent = r#"{"type":"requeue","path":"/q/item-0000000001","czxid":"7","version":0}"#;
         assert!(serde_json::from_str::<Action>(persistent).is_ok());
@@ -167,8 +194,8 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_expectation_is_never_confirmed() {
-        let confirm = |expected: &str| Confirm { what: String::new(), expected: expected.to_owned() };
+    fn empty_expectation_is_never_confirmed() {
+        let confirm = |expected: &str| Confirmation { what: String::new(), expected: expected.to_owned() };
         assert!(!confirm("").accepts(""));
         assert!(confirm("ebb00147").accepts(" EBB00147 "));
         assert!(!confirm("ebb00147").accepts("ebb00148"));

@@ -4,32 +4,33 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Confirm;
-pub use crate::audit::{AuditAction, AuditEntry, AuditIdentity, AuditImage, AuditPage, AuditPhase};
-use crate::ladder::{Ladder, Rung};
-use crate::recipe::KnownRecipe;
-use crate::session::{Session, Source};
-use crate::view::{SessionDetail, Stand};
+use crate::action::Confirmation;
+pub use crate::audit::{AuditAction, AuditEntry, AuditIdentity, AuditPage, AuditPhase, AuditSnapshot};
+use crate::recipe::BuiltInRecipe;
+use crate::remedy::{HolderRemedies, Remedy};
+use crate::session::Session;
+use crate::view::SessionDetail;
+use crate::znode::ChildSort;
 use crate::{
-    AclEntry, AuthMode, ClusterInfo, Declaration, Event, Item, Lock, Member, Peer, Plan, Queue, RefusalCode,
-    RevisionId, Role, SessionId, Timestamp, ZnodePath,
+    AclEntry, AuthMode, Bytes, Child, ClientInfo, ClusterInfo, Declaration, Event, Lock, Plan, Queue,
+    RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
-/// The header that every unsafe request carries, with the value `1`: a foreign page cannot set it.
-pub const HEADER: &str = "x-zooscope";
+/// The header of every request that changes something, with the value `1`. Pages of other sites cannot set it.
+pub const CSRF_HEADER: &str = "x-zooscope";
 
-/// An error, RFC 9457.
+/// An error (RFC 9457).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     /// The HTTP status.
     pub status: u16,
-    /// The status in words.
+    /// The name of the HTTP status.
     pub title: String,
-    /// What went wrong and what to do, in a sentence.
+    /// What went wrong and what to do.
     pub detail: String,
-    /// What went wrong, for programs.
+    /// The reason, for programs.
     pub code: RefusalCode,
-    /// The plan as it is now, where the answer is that it is another one.
+    /// The new plan, if the plan has changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<Box<Plan>>,
 }
@@ -40,52 +41,53 @@ pub struct ClusterBody {
     /// The cluster.
     #[serde(flatten)]
     pub info: ClusterInfo,
-    /// How long ago ZooKeeper last answered; `None` if it never did.
+    /// How long ago ZooKeeper last answered. `None` if it never did.
     pub stale_ms: Option<u64>,
 }
 
 /// A page of a list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Page<T> {
-    /// The revision that it was read from.
+    /// The revision from which it was read.
     pub revision: RevisionId,
-    /// How many the filter lets through in all.
+    /// The number of all matching rows.
     pub total: u64,
-    /// The page.
+    /// The rows of this page.
     pub items: Vec<T>,
-    /// What to pass as `after` for the next page; `None` on the last.
+    /// The value of `after` for the next page. `None` on the last page.
     pub next: Option<String>,
 }
 
-/// A lock with the durations that a reader without a clock wants.
+/// A page of children.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ChildrenBody {
+    /// The page.
+    #[serde(flatten)]
+    pub page: Page<Child>,
+    /// The order of the children. It is by name if more than [`ChildSort::MAX_CHILDREN`] match.
+    pub sort: ChildSort,
+}
+
+/// A lock with durations, for readers without a clock.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct LockBody {
     /// The lock.
     #[serde(flatten)]
-    pub lock: Lock<MemberBody>,
-    /// How long the first holder has held, in milliseconds.
+    pub lock: Lock,
+    /// How long the first holder has held it, in milliseconds.
     pub held_ms: Option<u64>,
-    /// How long the longest waiter has waited, in milliseconds.
+    /// How long the first waiter has waited, in milliseconds.
     pub longest_wait_ms: Option<u64>,
-    /// How it was recognised, as a whole sentence; in a list absent.
+    /// How it was recognised, as a sentence. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
-    /// What can be done about the first 20 who hold, by the path of their znodes; in a list absent.
+    /// What can be done about the first 20 holders, sorted by path. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ladders: Option<Vec<Ladder>>,
-    /// What lets it go on where it is stuck for a reason that is known; in a list absent.
+    #[serde(rename = "ladders")]
+    pub remedies: Option<Vec<HolderRemedies>>,
+    /// What unblocks the lock if it is blocked for a known reason. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cures: Option<Vec<Rung>>,
-}
-
-/// A member with its age.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberBody {
-    /// The member.
-    #[serde(flatten)]
-    pub member: Member,
-    /// How old its znode is, in milliseconds.
-    pub age_ms: u64,
+    pub cures: Option<Vec<Remedy>>,
 }
 
 /// A queue with the age of its oldest item.
@@ -96,67 +98,60 @@ pub struct QueueBody {
     pub queue: Queue,
     /// The age of the oldest item in milliseconds.
     pub oldest_ms: Option<u64>,
-    /// How it was recognised, as a whole sentence; in a list absent.
+    /// How it was recognised, as a sentence. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
 }
 
-/// A session as `GET /clusters/C/sessions` tells it.
+/// A session in `GET /clusters/C/sessions`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientSessionBody {
     /// Its id.
     pub session: SessionId,
-    /// What the servers say of its client.
+    /// What the servers report about its client.
     #[serde(flatten)]
-    pub peer: Peer,
-    /// In how many milliseconds it ends unless it is heard from before.
+    pub client_info: ClientInfo,
+    /// In how many milliseconds it expires unless its client sends something before.
     pub expires_in_ms: Option<u64>,
-    /// What it calls itself.
+    /// The name under which it contends, if its library stores one.
     pub identity: Option<String>,
     /// The locks that it holds.
     pub holds: Vec<ZnodePath>,
-    /// The locks that it waits for.
+    /// The locks for which it waits.
     pub waits: Vec<ZnodePath>,
-    /// How many ephemeral znodes it owns.
+    /// The number of its ephemeral znodes.
     pub ephemerals: u32,
-    /// How many contenders wait for it, all the way down.
+    /// The number of contenders that wait for it, directly or through other sessions.
     pub behind: u32,
 }
 
-/// A session with everything that ends with it, as `GET /clusters/C/sessions/at` tells it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClientSessionDetail {
-    /// The session.
-    pub session: ClientSessionBody,
-    /// The contenders with which it holds, each with its lock.
-    pub holds: Vec<Stand>,
-    /// The contenders with which it waits, each with its lock.
-    pub waits: Vec<Stand>,
-    /// The ephemeral znodes that it owns.
-    pub ephemerals: Vec<ZnodePath>,
-    /// What each server was asked and told.
-    pub sources: Vec<Source>,
-}
+/// The answer to `GET /clusters/C/sessions/at`.
+pub type ClientSessionDetail = SessionDetail<ClientSessionBody>;
 
-/// An item with its age.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ItemBody {
-    /// The item.
-    #[serde(flatten)]
-    pub item: Item,
-    /// Its age in milliseconds.
-    pub age_ms: u64,
-}
-
-/// What is recognised.
+/// All recipes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecipesBody {
-    /// The recipes that the console knows.
-    pub known: Vec<KnownRecipe>,
-    /// Those that are declared, in the order in which they are looked for.
+    /// The built-in recipes.
+    pub known: Vec<BuiltInRecipe>,
+    /// The declared recipes in the order in which they are tried.
     pub declared: Vec<Declaration>,
-    /// The names of those of them that were kept at run time, which can be forgotten again; the others are the configuration's.
+    /// The names of the declared recipes that were added in the console and can be removed there.
     pub kept: Vec<String>,
+}
+
+/// An earlier value of a znode, in `GET /clusters/C/node/values`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ZnodeValue {
+    /// The data version. A missing number is a value that the console has not seen.
+    pub version: i32,
+    /// The transaction that wrote it.
+    pub mzxid: Zxid,
+    /// When it was written, by the leader's clock.
+    pub modified: Timestamp,
+    /// The data, or its first 4,096 bytes.
+    pub data: Bytes,
+    /// Whether `data` is complete, so that it can be restored.
+    pub complete: bool,
 }
 
 /// A page of the journal.
@@ -164,7 +159,7 @@ pub struct RecipesBody {
 pub struct JournalPage {
     /// The events, the oldest first.
     pub events: Vec<Event>,
-    /// How many events between `after` and the first of these are forgotten.
+    /// The number of dropped events between `after` and the first of these.
     pub dropped: u64,
     /// The number of the newest event.
     pub newest: u64,
@@ -173,72 +168,79 @@ pub struct JournalPage {
 /// The body of `POST /plans/DIGEST/execute`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Execute {
-    /// Why, for the audit log; 3 to 500 characters.
+pub struct ExecuteRequest {
+    /// The reason for the audit log, 3 to 500 characters.
     pub reason: String,
-    /// A name for this attempt, at most 64 letters, digits, `-` and `_`: the same one is never done twice.
+    /// A name for this attempt, at most 64 letters, digits, `-` and `_`. A repeated request with the same key does nothing.
     pub idempotency_key: String,
-    /// What was typed to confirm. A single requeue needs nothing typed, unless a rule demands it.
+    /// The typed confirmation. Actions that lose nothing need none, unless a rule requires it.
     #[serde(default)]
     pub confirm: String,
-    /// The ticket that it is about, where one is demanded.
+    /// The ticket, if one is required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<String>,
 }
 
-/// A plan with what is demanded of whoever executes it, as `POST /plans` answers.
+/// The answer to `POST /plans`.
+pub type PlanBody = PlanWithRequirements<Plan>;
+
+/// A plan, and what is required to execute it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlanBody {
+pub struct PlanWithRequirements<P> {
     /// The plan.
     #[serde(flatten)]
-    pub plan: Plan,
-    /// What is demanded.
+    pub plan: P,
+    /// What is required to execute it.
     #[serde(default)]
-    pub demands: Demands,
+    #[serde(rename = "demands")]
+    pub requirements: Requirements,
 }
 
 impl PlanBody {
     /// What must be typed, if anything.
-    pub fn typed(&self) -> Option<&Confirm> {
-        (self.plan.is_always_typed() || self.demands.typed).then_some(&self.plan.confirm)
+    pub fn confirmation(&self) -> Option<&Confirmation> {
+        (self.plan.always_needs_confirmation() || self.requirements.typed).then_some(&self.plan.confirm)
     }
 }
 
-/// What is demanded of whoever does something at some place.
+/// What is required for an action at a path.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Demands {
-    /// A reason.
+pub struct Requirements {
+    /// Whether a reason is required.
     pub reason: bool,
-    /// A ticket that matches each of these patterns, in which `*` stands for anything.
+    /// The ticket must match each of these patterns, in which `*` matches anything.
     pub tickets: Vec<String>,
-    /// How many other persons must approve.
+    /// How many other people must approve.
     pub approvals: u8,
-    /// What the plan asks to be typed.
+    /// Whether the confirmation of the plan must be typed.
     pub typed: bool,
-    /// How long ago the person may have proved who they are, at most, in milliseconds.
+    /// The maximum time since the user last entered the password, in milliseconds.
     pub step_up_ms: Option<u64>,
 }
 
-/// What the asker may do at a place, as `GET /clusters/C/may?path=` answers.
+/// The answer to `GET /clusters/C/may?path=`: what the user may do at a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MayBody {
-    /// The place.
+pub struct PermissionsBody {
+    /// The path.
     pub path: ZnodePath,
-    /// Everything that can be done anywhere, each with whether it may be done here.
-    pub deeds: Vec<DeedBody>,
+    /// All permissions, whether granted or not.
+    #[serde(rename = "deeds")]
+    pub permissions: Vec<PermissionBody>,
 }
 
-/// One thing that can be done.
+/// One permission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeedBody {
-    /// Its name; of an action it is the `type`.
-    pub deed: String,
-    /// Whether the asker may do it here.
+pub struct PermissionBody {
+    /// Its name. For an action it is the `type`.
+    #[serde(rename = "deed")]
+    pub permission: String,
+    /// Whether the user has it.
     pub allowed: bool,
-    /// Why not, as a sentence.
+    /// Why the user does not have it, as a sentence.
     pub because: Option<String>,
-    /// What is demanded.
-    pub demands: Demands,
+    /// What is required to use it.
+    #[serde(rename = "demands")]
+    pub requirements: Requirements,
 }
 
 /// The body of `POST /freeze`.
@@ -247,56 +249,56 @@ pub struct DeedBody {
 pub struct FreezeBody {
     /// Whether all actions are stopped.
     pub on: bool,
-    /// Why; 3 to 500 characters.
+    /// The reason, 3 to 500 characters.
     pub reason: String,
 }
 
-/// A request for the approval of another person.
+/// A request for approval by another person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApprovalBody {
     /// Its id.
     pub id: String,
     /// The cluster.
     pub cluster: String,
-    /// The plan as it was when it was asked for.
+    /// The plan that was requested.
     pub plan: Plan,
-    /// Who asks, by the name for people.
+    /// The display name of the user who asked.
     pub requested_by: String,
-    /// Who asks, by the name that is never another's.
+    /// The unique name of the user who asked.
     pub requested_by_subject: String,
-    /// Why.
+    /// The reason that the user gave.
     pub reason: String,
-    /// The ticket.
+    /// The ticket that the user gave.
     pub ticket: Option<String>,
-    /// When it was asked for.
+    /// When the user asked.
     pub requested_at: Timestamp,
     /// Until when it can be approved and executed.
     pub expires: Timestamp,
-    /// How it stands.
+    /// Whether it was decided, and how.
     pub state: ApprovalState,
-    /// Who approved or rejected it.
+    /// The name of the user who decided.
     pub decided_by: Option<String>,
-    /// Why, where they said it.
+    /// The reason for the decision, if one was given.
     pub decided_why: Option<String>,
-    /// Whether the plan would be another one now: then it cannot be executed any more.
+    /// Whether the plan has changed, so that it cannot be executed any more.
     pub changed: bool,
 }
 
-/// How a request for approval stands.
+/// The state of a request for approval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ApprovalState {
-    /// Nobody has decided.
+    /// It is not decided yet.
     Waiting,
-    /// It may be executed by who asked for it, once.
+    /// The user who asked may execute it once.
     Approved,
-    /// It may not.
+    /// It cannot be executed.
     Rejected,
 }
 
-/// The answer 202 of an execution that waits for approval: after it is given, the same execution is asked for again.
+/// The answer (202) to an execution that needs approval. Repeat the request after the approval.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waiting {
+pub struct ApprovalRequired {
     /// The request.
     pub approval: ApprovalBody,
 }
@@ -304,10 +306,10 @@ pub struct Waiting {
 /// The body of `POST /approvals/ID/approve` and `…/reject`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Decide {
-    /// The digest of the plan that was looked at.
+pub struct ApprovalDecision {
+    /// The digest of the plan that was approved or rejected.
     pub digest: String,
-    /// Why; may be empty.
+    /// The reason. May be empty.
     #[serde(default)]
     pub reason: String,
 }
@@ -315,8 +317,8 @@ pub struct Decide {
 /// The body of `POST /login`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Login {
-    /// The name.
+pub struct LoginRequest {
+    /// The user name.
     pub user: String,
     /// The password.
     pub password: String,
@@ -325,69 +327,70 @@ pub struct Login {
 /// The body of `POST /session/step-up`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct StepUp {
-    /// The password, again.
+pub struct StepUpRequest {
+    /// The password.
     pub password: String,
 }
 
-/// How one signs in, as `GET /login` answers.
+/// The answer to `GET /login`: how to sign in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoginOffer {
-    /// How people come to be known here.
+pub struct LoginMethod {
+    /// How users are authenticated.
     pub mode: AuthMode,
-    /// Where the browser goes to sign in with an OpenID provider, where that is the mode. `?back=/c/…` brings it back.
+    /// The URL for signing in with an OpenID provider. `?back=/c/…` returns to that page.
     pub start: Option<String>,
 }
 
-/// Who is asking, in `GET /session`.
+/// The current user, in `GET /session`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SessionBody {
-    /// The name for people; `loopback` while the console knows nobody and listens on loopback only.
+pub struct UserBody {
+    /// The display name. `loopback` if the console has no authentication.
     pub name: String,
-    /// What they may do at most.
+    /// The role.
     pub role: Role,
-    /// The name that stays the same for the same person and is never another's.
+    /// The unique name, which never changes.
     pub subject: String,
-    /// How they came to be known.
+    /// How the user was authenticated.
     pub mode: AuthMode,
-    /// Whether they may approve what others ask for.
+    /// Whether the user may approve requests of others.
     pub approver: bool,
-    /// For how long they count as having just proved who they are: the time since they last did, in milliseconds.
+    /// How long ago the user last entered the password, in milliseconds.
     pub proved_ms: Option<u64>,
-    /// Whether the server acts on nothing.
+    /// Whether the server executes no actions.
     pub read_only: bool,
-    /// Who stopped all actions, and why, as a sentence; `None` while they go on.
+    /// Who has stopped all actions, and why, as a sentence.
     pub frozen: Option<String>,
     /// The version of the server.
     pub version: String,
 }
 
-/// A session of whoever asks, in `GET /sign-ins`. `POST /sign-ins/ID/end` ends it, `POST /sign-ins/end-others` all but this one.
+/// A sign-in of the current user, in `GET /sign-ins`. `POST /sign-ins/ID/end` ends it, `POST /sign-ins/end-others` ends all
+/// others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SignIn {
-    /// A name for it that signs nobody in.
+pub struct SignInSession {
+    /// Its id, which is no secret.
     pub id: String,
-    /// Whether it is the one that asks.
+    /// Whether this request belongs to it.
     pub current: bool,
-    /// What the browser that began it says it is, at most 200 characters; whoever asks may have written anything.
+    /// The user agent that started it, at most 200 characters. Not trusted.
     pub agent: String,
-    /// Where it was last used from.
+    /// The address that last used it.
     pub address: IpAddr,
-    /// How long ago it began, in milliseconds.
+    /// How long ago it started, in milliseconds.
     pub age_ms: u64,
     /// How long ago it was last used, in milliseconds.
     pub unused_ms: u64,
-    /// In how many milliseconds it ends, unless it is used before and as far as that can prolong it.
+    /// In how many milliseconds it ends if it is not used before.
     pub left_ms: u64,
 }
 
-impl std::fmt::Debug for Login {
+impl std::fmt::Debug for LoginRequest {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("Login").field("user", &self.user).finish_non_exhaustive()
     }
 }
 
-impl std::fmt::Debug for StepUp {
+impl std::fmt::Debug for StepUpRequest {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("StepUp").finish_non_exhaustive()
     }
@@ -397,34 +400,36 @@ impl std::fmt::Debug for StepUp {
 pub type Acl = Vec<AclEntry>;
 
 impl LockBody {
-    /// The lock as it is at `now`.
-    pub fn at(lock: Lock, now: Timestamp) -> Self {
-        let age = |member: Member| MemberBody { age_ms: member.created.millis_until(now), member };
+    /// The lock at a time.
+    pub fn at(mut lock: Lock, now: Timestamp) -> Self {
+        for members in [&mut lock.holders, &mut lock.waiters] {
+            *members = std::mem::take(members).into_iter().map(|member| member.with_age(now)).collect();
+        }
         Self {
             because: None,
-            ladders: None,
+            remedies: None,
             cures: None,
             held_ms: lock.held_since.map(|since| since.millis_until(now)),
             longest_wait_ms: lock.waiting_since.map(|since| since.millis_until(now)),
-            lock: lock.map(age),
+            lock,
         }
     }
 }
 
 impl QueueBody {
-    /// The queue as it is at `now`.
+    /// The queue at a time.
     pub fn at(queue: Queue, now: Timestamp) -> Self {
         Self { oldest_ms: queue.oldest.map(|oldest| oldest.millis_until(now)), queue, because: None }
     }
 }
 
 impl ClientSessionBody {
-    /// The session as it is at `now`.
+    /// The session at a time.
     pub fn at(session: Session, now: Timestamp) -> Self {
         Self {
             session: session.session,
-            expires_in_ms: session.peer.expires.map(|expires| now.millis_until(expires)),
-            peer: session.peer,
+            expires_in_ms: session.client_info.expires.map(|expires| now.millis_until(expires)),
+            client_info: session.client_info,
             identity: session.identity,
             holds: session.holds,
             waits: session.waits,
@@ -435,7 +440,7 @@ impl ClientSessionBody {
 }
 
 impl ClientSessionDetail {
-    /// The session as it is at `now`; `None` where nobody knows it.
+    /// The session at a time. `None` if it is unknown.
     pub fn at(detail: SessionDetail, now: Timestamp) -> Option<Self> {
         Some(Self {
             session: ClientSessionBody::at(*detail.session?, now),
@@ -444,12 +449,5 @@ impl ClientSessionDetail {
             ephemerals: detail.ephemerals,
             sources: detail.sources,
         })
-    }
-}
-
-impl ItemBody {
-    /// The item as it is at `now`.
-    pub fn at(item: Item, now: Timestamp) -> Self {
-        Self { age_ms: item.created.millis_until(now), item }
     }
 }

@@ -1,4 +1,4 @@
-//! The audit log: what was done with the console, by whom and why.
+//! The audit log: who did what with the console, and why.
 
 use std::net::IpAddr;
 
@@ -12,72 +12,73 @@ use crate::{AclEntry, Bytes, Role, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 pub struct AuditEntry {
     /// Its number, from 1.
     pub seq: u64,
-    /// The action that it is about: all lines of one bear the same.
+    /// The id of the action, which all of its lines share.
     pub audit_id: String,
-    /// When.
+    /// When it was written.
     pub at: Timestamp,
-    /// `intent` before, `image` what was there, `outcome` after.
+    /// `intent` before the action, `image` with what will be deleted, `outcome` after the action.
     pub phase: AuditPhase,
-    /// The cluster; `*` where it is about all of them.
+    /// The cluster. `*` for all clusters.
     pub cluster: String,
-    /// Who, by the name for people. Lines of before there were roles have the client's address here.
+    /// The display name of the user. Very old lines have the client's address instead.
     pub who: String,
-    /// Who, by the name that is never another's.
+    /// The unique name of the user.
     #[serde(default)]
     pub subject: String,
-    /// The role in which it was done.
+    /// The role of the user.
     #[serde(default)]
     pub role: Option<Role>,
-    /// Where the request came from.
+    /// The address of the client.
     #[serde(default)]
     pub address: Option<IpAddr>,
-    /// What it is: an action's `type`, or `recipe`, `login`, `archive`, and whatever else the console does.
+    /// What was done: the `type` of an action, or for example `recipe`, `login` or `archive`.
     #[serde(default)]
     pub kind: String,
-    /// The znode that it is about, if it is about one.
+    /// The znode that it is about, if any.
     #[serde(default)]
     pub path: Option<String>,
-    /// The reason given.
+    /// The reason that the user gave.
     pub reason: Option<String>,
-    /// The ticket given.
+    /// The ticket that the user gave.
     #[serde(default)]
     pub ticket: Option<String>,
     /// The znode as the operator saw it.
     #[serde(default)]
     pub identity: Option<AuditIdentity>,
-    /// The plan, as it was; only an intent bears it. Its shape is that of [`crate::Plan`] in the version that wrote it.
+    /// The plan, only in an intent, in the format of [`crate::Plan`] at that time.
     pub plan: Option<Value>,
-    /// What came of it: done, refused, unknown (a later line tells) or denied (whoever asked may not).
+    /// `done`, `refused`, `unknown` (a later line has the outcome) or `denied` (the user was not allowed to do it).
     pub outcome: Option<String>,
-    /// Why it was refused, what is not certain, or what it was.
+    /// Details, such as why it was refused.
     pub detail: Option<String>,
     /// The znode that was created.
     pub created: Option<String>,
-    /// SHA-256 over the line and the hash of the line before it, in hexadecimal.
+    /// SHA-256 of the line and the hash of the previous line, in hexadecimal.
     #[serde(default)]
     pub hash: String,
 }
 
-/// What tells a znode from its namesakes.
+/// What tells a znode from another one with the same path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AuditIdentity {
     /// The transaction that created it.
     pub czxid: Zxid,
     /// Its data version.
     pub version: i32,
-    /// The session that owns it; `None` for a persistent znode.
+    /// The session that owns it. `None` for a persistent znode.
     pub session: Option<SessionId>,
 }
 
-/// When an audit line was written.
+/// When a line was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditPhase {
-    /// Before anything was done.
+    /// Before the action.
     Intent,
-    /// Before anything was done, with what will be deleted, so that it can be put back.
-    Image,
-    /// After it was done or refused.
+    /// Before the action, with the znodes that it deletes, so that they can be restored.
+    #[serde(rename = "image")]
+    Snapshot,
+    /// After the action.
     Outcome,
 }
 
@@ -86,47 +87,48 @@ pub enum AuditPhase {
 pub struct AuditPage {
     /// The lines.
     pub items: Vec<AuditEntry>,
-    /// What to pass as `after` for older lines; `None` on the last page.
+    /// The value of `after` for older lines. `None` on the last page.
     pub next: Option<u64>,
 }
 
-/// One action of the audit log, whole.
+/// One action of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditAction {
     /// Its id.
     pub audit_id: String,
     /// Its lines, the oldest first.
     pub lines: Vec<AuditEntry>,
-    /// What it deleted, as it was before.
-    pub images: Vec<AuditImage>,
+    /// The znodes that it deleted.
+    #[serde(rename = "images")]
+    pub snapshots: Vec<AuditSnapshot>,
 }
 
-/// A znode as it was before it was deleted, as far as it is shown.
+/// A znode before it was deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AuditImage {
-    /// Where it was.
+pub struct AuditSnapshot {
+    /// Its path.
     pub path: ZnodePath,
-    /// The beginning of its data; empty where it is masked.
+    /// Its data, which may be truncated. Empty if it is masked.
     pub data: Bytes,
-    /// Whether `data` is only the beginning of what is kept.
+    /// Whether `data` is truncated.
     pub truncated: bool,
-    /// Whether the configuration forbids to show its data.
+    /// Whether the configuration forbids showing its data.
     pub masked: bool,
-    /// Its ACL; hashes of passwords are left out.
+    /// Its ACL without hashes of passwords.
     pub acl: Vec<AclEntry>,
     /// Its stat.
     pub stat: Stat,
 }
 
 impl AuditPhase {
-    /// All, in the order of their writing.
-    pub const ALL: [Self; 3] = [Self::Intent, Self::Image, Self::Outcome];
+    /// All phases in their order.
+    pub const ALL: [Self; 3] = [Self::Intent, Self::Snapshot, Self::Outcome];
 
     /// Its name in JSON.
     pub fn name(self) -> &'static str {
         match self {
             Self::Intent => "intent",
-            Self::Image => "image",
+            Self::Snapshot => "image",
             Self::Outcome => "outcome",
         }
     }

@@ -1,19 +1,20 @@
-//! Bulk: one action on many items of queues, in batches.
+//! Bulk actions: one action on many items of a queue or znodes of a subtree, in several transactions.
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Confirm, DeadLetter, GiveBack};
-use crate::action::{Due, Requeue, Return};
-use crate::api::Demands;
-use crate::{Action, Clause, RefusalCode, Target, Timestamp, ZnodePath};
+use crate::action::{
+    Confirmation, DeadLetter, Due, ExcludedZnode, GiveBack, Requeue, ReturnPosition, SetAcl,
+};
+use crate::api::PlanWithRequirements;
+use crate::{AclEntry, Action, PlanMessage, RefusalCode, Target, Timestamp, ZnodePath};
 
 /// The body of `POST /clusters/C/bulk`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BulkRequest {
-    /// What is done to each.
+    /// The action on each item.
     pub action: BulkAction,
-    /// To which.
+    /// The items.
     pub select: Selection,
 }
 
@@ -21,7 +22,7 @@ pub struct BulkRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub enum BulkAction {
-    /// To the tail, as it is or with another priority or time.
+    /// Move them to the tail, optionally with another priority or time.
     Requeue {
         /// See [`Requeue::priority`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -30,190 +31,200 @@ pub enum BulkAction {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         not_before: Option<Due>,
     },
-    /// Give back what is taken.
+    /// Return taken items.
     GiveBack {
-        /// Where it stands then.
+        /// See [`GiveBack::to`].
         #[serde(default)]
-        to: Return,
-        /// Whether the sessions that have taken it may be alive.
+        to: ReturnPosition,
+        /// See [`GiveBack::force`].
         #[serde(default)]
         force: bool,
     },
-    /// Set aside.
+    /// Move them to the dead letters.
     DeadLetter {},
-    /// Put back what was set aside.
+    /// Return dead letters to their queues.
     Replay {},
-    /// Delete.
+    /// Delete them.
     Delete {},
+    /// Replace the ACLs of a subtree.
+    SetAcl {
+        /// The version of the ACL of its top znode that the operator has seen.
+        acl_version: i32,
+        /// See [`SetAcl::acl`].
+        acl: Vec<AclEntry>,
+    },
+    /// Restore what an earlier job deleted or changed.
+    Restore {},
 }
 
-/// Which items.
+/// Which items are selected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Selection {
-    /// These, as they were seen.
-    Marked(Marked),
-    /// Those of a queue.
-    Found(Found),
+    /// Items that were selected one by one.
+    Items(SelectedItems),
+    /// The items of a queue that match a filter.
+    Queue(QueueFilter),
+    /// A subtree. Only for `delete` and `set_acl`.
+    Tree(SelectedTree),
+    /// An earlier job. Only for `restore`.
+    Job(SelectedJob),
 }
 
-/// Items that were marked.
+/// Items that were selected one by one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Marked {
-    /// Each once.
+pub struct SelectedItems {
+    /// The items, each once.
     pub targets: Vec<Target>,
 }
 
-/// Items that are found in a queue.
+/// The items of a queue that match a filter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Found {
+pub struct QueueFilter {
     /// The queue.
     pub queue: ZnodePath,
-    /// A text, in any case, in the item's name, its data as far as it is shown, or why it was set aside. Without one, all.
+    /// A text in the item's name, its preview, or the reason of a dead letter, ignoring case. By default all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
-    /// Only what a consumer has taken, or only what none has.
+    /// Only taken items, or only those that are not taken.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken: Option<bool>,
 }
 
-/// What would be done.
+/// A znode and everything below it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SelectedTree {
+    /// The znode.
+    pub tree: Target,
+}
+
+/// The transactions of an earlier job, the last one first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SelectedJob {
+    /// The digest of the job.
+    pub job: String,
+}
+
+/// What a bulk action will do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BulkPlan {
-    /// SHA-256 over the cluster, the action and the items, in hexadecimal.
+    /// SHA-256 of the cluster, the action and the items, in hexadecimal.
     pub digest: String,
-    /// What is done to each.
+    /// The action on each item.
     pub action: BulkAction,
-    /// The queue, or the closest znode that all items are below.
+    /// The queue, or the closest common ancestor of all items.
     pub subject: ZnodePath,
-    /// To how many.
+    /// The number of items, or of transactions to restore.
     pub count: u32,
-    /// In how many transactions.
+    /// The number of transactions.
     pub batches: u32,
-    /// The items that are left out, the first thousand.
-    pub refused: Vec<Left>,
-    /// How many are left out.
+    /// The first thousand items that are left out.
+    pub refused: Vec<ExcludedZnode>,
+    /// The number of items that are left out.
     pub refused_count: u32,
-    /// What can go wrong or is not done.
-    pub warnings: Vec<Clause>,
+    /// What can go wrong.
+    pub warnings: Vec<PlanMessage>,
     /// What happens next.
-    pub effects: Vec<Clause>,
+    pub effects: Vec<PlanMessage>,
     /// What the operator types to confirm.
-    pub confirm: Confirm,
+    pub confirm: Confirmation,
 }
 
-/// The answer to `POST /clusters/C/bulk`: the plan, and what is demanded of who begins it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BulkPlanBody {
-    /// The plan.
-    #[serde(flatten)]
-    pub plan: BulkPlan,
-    /// What is demanded.
-    #[serde(default)]
-    pub demands: Demands,
-}
+/// The answer to `POST /clusters/C/bulk`.
+pub type BulkPlanBody = PlanWithRequirements<BulkPlan>;
 
-/// An item that is left out.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Left {
-    /// The item.
-    pub path: ZnodePath,
-    /// For programs.
-    pub code: RefusalCode,
-    /// For people.
-    pub detail: String,
-}
-
-/// How far a bulk is.
+/// The progress of a bulk action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BulkProgress {
-    /// Its plan.
+    /// The digest of its plan.
     pub digest: String,
-    /// What is done to each.
+    /// The action on each item.
     pub action: BulkAction,
-    /// The queue, or the closest znode that all items are below.
+    /// The queue, or the closest common ancestor of all items.
     pub subject: ZnodePath,
-    /// Who began it; `None` for one that is only planned.
+    /// The user who started it. `None` if it is only planned.
     pub who: Option<String>,
-    /// How it stands.
+    /// Its state.
     pub state: BulkState,
-    /// Why it stopped before its end, as a whole sentence.
+    /// Why it stopped early, as a sentence.
     pub because: Option<String>,
-    /// How many items it is about.
+    /// The number of items.
     pub count: u32,
-    /// How many of them are done.
+    /// The number of items that are done.
     pub done: u32,
-    /// How many were skipped, for they had changed, were gone or taken by then.
+    /// The number of items that were skipped, because they had changed, or were deleted or taken.
     pub changed: u32,
     /// How many failed.
     pub failed: u32,
-    /// How many have an outcome that is not known yet; the audit log will tell.
+    /// The number of items with an unknown outcome. The audit log will show it.
     pub unknown: u32,
-    /// How many are still to be done, or never will be where it stopped.
+    /// The number of items that are not processed yet.
     pub left: u32,
-    /// When it began.
+    /// When it started.
     pub began: Option<Timestamp>,
     /// When it ended.
     pub ended: Option<Timestamp>,
-    /// A page of the results, in the order in which they came.
+    /// A page of the results, in the order of their processing.
     pub results: Vec<BulkResult>,
-    /// What to pass as `after` for the next page; `None` where there is nothing more by now.
+    /// The value of `after` for the next page. `None` if there are no more results yet.
     pub next: Option<u32>,
 }
 
-/// How a bulk stands.
+/// The state of a bulk action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BulkState {
-    /// It was planned and not begun.
+    /// It is planned but not started.
     Planned,
-    /// It goes on.
+    /// It is running.
     Running,
-    /// It was told to stop, and does after the batch that is on its way.
+    /// It will stop after the current transaction.
     Stopping,
-    /// It was stopped, by a person or with the server.
+    /// A user stopped it, or the server ended.
     Stopped,
-    /// It stopped by itself, for too much failed.
+    /// It stopped because too many items failed.
     Broken,
-    /// It came to its end.
+    /// All items are processed.
     Done,
 }
 
-/// What came of one item.
+/// The result for one item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BulkResult {
     /// The item.
     pub path: ZnodePath,
-    /// How.
+    /// What happened.
     pub outcome: BulkOutcome,
-    /// Why not.
+    /// The reason, for programs.
     pub code: Option<RefusalCode>,
-    /// Why not, for people.
+    /// The reason, for people.
     pub detail: Option<String>,
     /// The znode that was created.
     pub created: Option<ZnodePath>,
-    /// The entry of the audit log of its batch; `None` where nothing was tried.
+    /// The entry of its transaction in the audit log. `None` if it was not tried.
     pub audit_id: Option<String>,
 }
 
-/// How it went with one item.
+/// What happened to one item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BulkOutcome {
     /// Done.
     Done,
-    /// Skipped: it was not what was seen any more.
+    /// Skipped, because it had changed.
     Changed,
-    /// Not done.
+    /// Refused.
     Failed,
     /// Not known yet.
     Unknown,
 }
 
 impl BulkAction {
-    /// The `type` of the action on each.
+    /// The `type` of the action on each item.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Requeue { .. } => "requeue",
@@ -221,12 +232,14 @@ impl BulkAction {
             Self::DeadLetter {} => "dead_letter",
             Self::Replay {} => "replay",
             Self::Delete {} => "delete",
+            Self::SetAcl { .. } => "set_acl",
+            Self::Restore {} => "restore",
         }
     }
 
-    /// The action on one item.
-    pub fn on(&self, target: Target) -> Action {
-        match self.clone() {
+    /// The action on one item. `None` for `restore`, which is about transactions.
+    pub fn for_item(&self, target: Target) -> Option<Action> {
+        Some(match self.clone() {
             Self::Requeue { priority, not_before } => {
                 Action::Requeue(Requeue { priority, not_before, ..target.into() })
             }
@@ -234,13 +247,22 @@ impl BulkAction {
             Self::DeadLetter {} => Action::DeadLetter(DeadLetter { target, to: None }),
             Self::Replay {} => Action::Replay(target),
             Self::Delete {} => Action::Delete(target),
+            Self::SetAcl { acl_version, acl } => Action::SetAcl(SetAcl { target, acl_version, acl }),
+            Self::Restore {} => return None,
+        })
+    }
+
+    /// Removes the password hashes from a new ACL.
+    pub fn remove_password_hashes(&mut self) {
+        if let Self::SetAcl { acl, .. } = self {
+            acl.iter_mut().for_each(AclEntry::remove_password_hash);
         }
     }
 }
 
 impl BulkProgress {
-    /// Whether nothing more comes.
-    pub fn is_over(&self) -> bool {
+    /// Whether it has ended.
+    pub fn is_finished(&self) -> bool {
         matches!(self.state, BulkState::Stopped | BulkState::Broken | BulkState::Done)
     }
 }
@@ -250,11 +272,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bulk_is_read_as_the_contract_writes_it() {
+    fn bulk_request_json_matches_contract() {
         for text in [
             r#"{"action":{"type":"requeue","priority":5},"select":{"queue":"/q","q":"poison","taken":false}}"#,
             r#"{"action":{"type":"dead_letter"},"select":{"targets":[{"path":"/q/a","czxid":"7","version":0,"session":null}]}}"#,
             r#"{"action":{"type":"delete"},"select":{"queue":"/q"}}"#,
+            r#"{"action":{"type":"delete"},"select":{"tree":{"path":"/a","czxid":"7","version":0,"session":null}}}"#,
+            r#"{"action":{"type":"set_acl","acl_version":1,"acl":[]},"select":{"tree":{"path":"/a","czxid":"7","version":0,"session":null}}}"#,
+            r#"{"action":{"type":"restore"},"select":{"job":"00ff"}}"#,
         ] {
             let request: BulkRequest = serde_json::from_str(text).unwrap();
             assert_eq!(serde_json::to_string(&request).unwrap(), text);

@@ -1,11 +1,11 @@
-//! Frames as bytes: postcard for the site, JSON text for people with `websocat` and for other programs.
+//! The encoding of frames: postcard for the site, JSON for other programs and `websocat`.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::{RevisionId, SubscriptionId};
 
-/// How the frames of one connection are written. The name is the WebSocket subprotocol that asks for it.
+/// The encoding of a connection. Its name is that of the WebSocket subprotocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Codec {
     /// `zooscope.v1`: postcard in binary messages.
@@ -14,7 +14,7 @@ pub enum Codec {
     Json,
 }
 
-/// One message of a WebSocket.
+/// One WebSocket message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
     /// A text message.
@@ -23,24 +23,24 @@ pub enum Message {
     Binary(Vec<u8>),
 }
 
-/// Why a message is not a frame.
+/// Why a message could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
-    /// Longer than [`Codec::MAX_CLIENT_BYTES`].
+    /// It is longer than [`Codec::MAX_CLIENT_BYTES`].
     #[error("a frame is at most {} bytes long", Codec::MAX_CLIENT_BYTES)]
     TooLong,
-    /// Text on a binary connection or the other way round.
+    /// A text message on a binary connection, or a binary one on a text connection.
     #[error("this connection speaks {0}")]
     Kind(&'static str),
-    /// Not a frame in postcard.
+    /// It is not a frame in postcard.
     #[error("not a frame of zooscope.v1")]
     Postcard(#[source] postcard::Error),
-    /// Not a frame in JSON.
+    /// It is not a frame in JSON.
     #[error("not a frame of zooscope.v1.json")]
     Json(#[source] serde_json::Error),
 }
 
-/// A frame that could not be written.
+/// A frame could not be encoded.
 #[derive(Debug, thiserror::Error)]
 #[error("a frame could not be written as {codec}")]
 pub struct EncodeError {
@@ -50,10 +50,10 @@ pub struct EncodeError {
 }
 
 impl Codec {
-    /// The longest frame that the server accepts, in bytes.
+    /// The maximum size of a frame from a client.
     pub const MAX_CLIENT_BYTES: usize = 128 * 1024;
 
-    /// The subprotocols, the one that the server prefers first.
+    /// All encodings, the preferred one first.
     pub const ALL: [Self; 2] = [Self::Postcard, Self::Json];
 
     /// The name of the subprotocol.
@@ -64,7 +64,7 @@ impl Codec {
         }
     }
 
-    /// Writes a frame. Errors: a value that the codec cannot carry, which no frame of this crate is.
+    /// Encodes a frame. Fails only for values that the encoding does not support, which no frame contains.
     pub fn encode<F: Serialize>(self, frame: &F) -> Result<Message, EncodeError> {
         match self {
             Self::Postcard => postcard::to_stdvec(frame).map(Message::Binary).map_err(|e| self.failed(e)),
@@ -72,8 +72,7 @@ impl Codec {
         }
     }
 
-    /// The frame [`ServerFrame::Snapshot`] around a content that was written by [`Codec::encode`]: what many subscribers get is
-    /// written once.
+    /// The frame [`ServerFrame::Snapshot`] with a content that [`Codec::encode`] has encoded, once for many subscribers.
     ///
     /// [`ServerFrame::Snapshot`]: crate::ServerFrame::Snapshot
     pub fn snapshot(self, id: SubscriptionId, revision: RevisionId, content: &Message) -> Message {
@@ -86,7 +85,7 @@ impl Codec {
         }
     }
 
-    /// The frame [`ServerFrame::Delta`] around a delta that was written by [`Codec::encode`].
+    /// The frame [`ServerFrame::Delta`] with a delta that [`Codec::encode`] has encoded.
     ///
     /// [`ServerFrame::Delta`]: crate::ServerFrame::Delta
     pub fn delta(self, id: SubscriptionId, from: RevisionId, to: RevisionId, delta: &Message) -> Message {
@@ -99,7 +98,7 @@ impl Codec {
         }
     }
 
-    /// A frame in postcard: the number of its kind and its first fields, then the last field.
+    /// A frame in postcard from the number of its variant, its first fields and its encoded last field.
     fn framed(head: &impl Serialize, last: &[u8]) -> Message {
         // Numbers alone can always be written.
         let mut bytes = postcard::to_stdvec(head).unwrap_or_default();
@@ -107,7 +106,7 @@ impl Codec {
         Message::Binary(bytes)
     }
 
-    /// Reads a frame. Errors: see [`DecodeError`].
+    /// Decodes a frame.
     pub fn decode<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         match (self, message) {
             (Self::Postcard, Message::Binary(bytes)) => {
@@ -123,7 +122,7 @@ impl Codec {
         }
     }
 
-    /// Reads a frame from a client, which is not trusted: long ones are refused unread. Errors: see [`DecodeError`].
+    /// Decodes a frame from a client. Long ones are rejected first.
     pub fn decode_client<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         let length = match message {
             Message::Text(text) => text.len(),

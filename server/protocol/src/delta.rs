@@ -1,6 +1,6 @@
-//! The difference between one view at two revisions, and how to apply it.
+//! The differences between two contents of a view.
 //!
-//! The law: `a.apply(Delta::between(&a, &b))` makes `a` equal to `b`. It is tested on arbitrary contents.
+//! After `a.apply(Delta::between(&a, &b))`, `a` equals `b`.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -8,102 +8,99 @@ use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::ladder::{Ladder, Rung};
-use crate::session::{Session, Source};
-use crate::view::Journal;
-use crate::{Child, Content, Event, Item, Lock, Member, Queue, Stat};
+use crate::remedy::{HolderRemedies, Remedy};
+use crate::session::{Session, SessionSource};
+use crate::view::{ChildList, Journal};
+use crate::{Child, Content, Event, Item, Lock, Member, Queue};
 
-/// What changed in a view.
+/// The changes of a content.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Delta {
-    /// Everything: small views, and views that changed their nature.
+    /// The whole new content, for small views.
     Replace(Content),
-    /// In a list of locks.
+    /// Changes in a list of locks.
     Locks {
         /// The new total.
         total: u32,
         /// The rows that changed.
-        rows: Rows<Lock>,
+        rows: RowChanges<Lock>,
     },
-    /// In one lock.
+    /// Changes of one lock.
     Lock {
         /// The lock without its members.
         lock: Box<Lock>,
         /// The holders that changed.
-        holders: Rows<Member>,
+        holders: RowChanges<Member>,
         /// The waiters that changed.
-        waiters: Rows<Member>,
+        waiters: RowChanges<Member>,
         /// How it was recognised.
         because: String,
-        /// The ladders that changed.
-        ladders: Rows<Ladder>,
-        /// What lets it go on.
-        cures: Vec<Rung>,
+        /// The remedies that changed.
+        #[serde(rename = "ladders")]
+        remedies: RowChanges<HolderRemedies>,
+        /// What unblocks the lock.
+        cures: Vec<Remedy>,
     },
-    /// In a list of queues.
+    /// Changes in a list of queues.
     Queues {
         /// The new total.
         total: u32,
         /// The rows that changed.
-        rows: Rows<Queue>,
+        rows: RowChanges<Queue>,
     },
-    /// In one queue.
+    /// Changes of one queue.
     Queue {
         /// The queue.
         queue: Box<Queue>,
         /// The items that changed.
-        items: Rows<Item>,
+        items: RowChanges<Item>,
         /// How it was recognised.
         because: String,
     },
-    /// In a list of sessions.
+    /// Changes in a list of sessions.
     Sessions {
         /// The new total.
         total: u32,
         /// The rows that changed.
-        rows: Rows<Session>,
-        /// What the servers were asked and told.
-        sources: Vec<Source>,
+        rows: RowChanges<Session>,
+        /// How each server was asked for its sessions.
+        sources: Vec<SessionSource>,
     },
-    /// In a list of children.
+    /// Changes in a list of children.
     Children {
-        /// The parent's stat.
-        stat: Option<Stat>,
-        /// Whether the parent may be read.
-        readable: bool,
-        /// The new total.
-        total: u32,
+        /// The list without its rows.
+        list: ChildList,
         /// The rows that changed.
-        rows: Rows<Child>,
+        rows: RowChanges<Child>,
     },
-    /// In the journal.
+    /// New events of the journal.
     Journal {
-        /// The new count of forgotten events.
+        /// The new number of dropped events.
         dropped: u64,
-        /// The new number of the newest.
+        /// The new number of the newest event.
         newest: u64,
-        /// The events that came.
+        /// The new events.
         append: Vec<Event>,
     },
 }
 
-/// What changed among rows that have a key and an order of their own.
+/// The changes among rows that have a key and an order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Rows<T> {
-    /// The keys of the rows that are gone.
+pub struct RowChanges<T> {
+    /// The keys of removed rows.
     pub remove: Vec<String>,
-    /// The rows that are new or differ, whole, in the order of the list.
+    /// The new and changed rows, in their order.
     pub upsert: Vec<T>,
 }
 
-/// A delta that does not fit the content that it is applied to. The subscriber asks anew.
+/// A delta does not fit a content. The client must subscribe again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the change does not fit the view that it is for")]
-pub struct Misfit;
+pub struct DeltaMismatch;
 
 impl Delta {
-    /// What changed from `before` to `after`; `None` when nothing did.
+    /// The changes from `before` to `after`, if any.
     pub fn between(before: &Content, after: &Content) -> Option<Self> {
         if before == after {
             return None;
@@ -111,38 +108,36 @@ impl Delta {
         Some(Self::rows_between(before, after).unwrap_or_else(|| Self::Replace(after.clone())))
     }
 
-    /// The difference row by row, where both contents are of one kind that has rows.
+    /// The changes row by row, if both contents are of the same kind.
     fn rows_between(before: &Content, after: &Content) -> Option<Self> {
         match (before, after) {
             (Content::Locks(a), Content::Locks(b)) if a.sort == b.sort => {
-                Some(Self::Locks { total: b.total, rows: Rows::between(&a.rows, &b.rows) })
+                Some(Self::Locks { total: b.total, rows: RowChanges::between(&a.rows, &b.rows) })
             }
             (Content::Lock(a), Content::Lock(b)) => Some(Self::Lock {
                 lock: a.lock.as_ref().and(b.lock.clone())?,
-                holders: Rows::between(&a.holders, &b.holders),
-                waiters: Rows::between(&a.waiters, &b.waiters),
+                holders: RowChanges::between(&a.holders, &b.holders),
+                waiters: RowChanges::between(&a.waiters, &b.waiters),
                 because: b.because.clone(),
-                ladders: Rows::between(&a.ladders, &b.ladders),
+                remedies: RowChanges::between(&a.remedies, &b.remedies),
                 cures: b.cures.clone(),
             }),
             (Content::Queues(a), Content::Queues(b)) if a.sort == b.sort => {
-                Some(Self::Queues { total: b.total, rows: Rows::between(&a.rows, &b.rows) })
+                Some(Self::Queues { total: b.total, rows: RowChanges::between(&a.rows, &b.rows) })
             }
             (Content::Queue(a), Content::Queue(b)) if a.start == b.start => Some(Self::Queue {
                 queue: a.queue.as_ref().and(b.queue.clone())?,
-                items: Rows::between(&a.items, &b.items),
+                items: RowChanges::between(&a.items, &b.items),
                 because: b.because.clone(),
             }),
             (Content::Sessions(a), Content::Sessions(b)) => Some(Self::Sessions {
                 total: b.total,
-                rows: Rows::between(&a.rows, &b.rows),
+                rows: RowChanges::between(&a.rows, &b.rows),
                 sources: b.sources.clone(),
             }),
-            (Content::Children(a), Content::Children(b)) if a.start == b.start => Some(Self::Children {
-                stat: b.stat,
-                readable: b.readable,
-                total: b.total,
-                rows: Rows::between(&a.rows, &b.rows),
+            (Content::Children(a), Content::Children(b)) if a.sort == b.sort => Some(Self::Children {
+                list: ChildList { rows: Vec::new(), ..*b },
+                rows: RowChanges::between(&a.rows, &b.rows),
             }),
             (Content::Journal(a), Content::Journal(b)) if a.limit == b.limit => journal_between(a, b),
             _ => None,
@@ -151,8 +146,8 @@ impl Delta {
 }
 
 impl Content {
-    /// Applies a delta. Errors: [`Misfit`] when it is of another kind of view; the content is then as it was.
-    pub fn apply(&mut self, delta: Delta) -> Result<(), Misfit> {
+    /// Applies a delta. If it belongs to another kind of view, the content stays as it is.
+    pub fn apply(&mut self, delta: Delta) -> Result<(), DeltaMismatch> {
         match (self, delta) {
             (content, Delta::Replace(after)) => *content = after,
             (Self::Locks(list), Delta::Locks { total, rows }) => {
@@ -160,9 +155,12 @@ impl Content {
                 list.total = total;
                 rows.apply(&mut list.rows, |a, b| a.order(b, sort));
             }
-            (Self::Lock(detail), Delta::Lock { lock, holders, waiters, because, ladders, cures }) => {
+            (
+                Self::Lock(detail),
+                Delta::Lock { lock, holders, waiters, because, remedies: ladders, cures },
+            ) => {
                 (detail.lock, detail.because, detail.cures) = (Some(lock), because, cures);
-                ladders.apply(&mut detail.ladders, |a, b| a.path.cmp(&b.path));
+                ladders.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
                 holders.apply(&mut detail.holders, Member::order);
                 waiters.apply(&mut detail.waiters, Member::order);
             }
@@ -179,9 +177,9 @@ impl Content {
                 (list.total, list.sources) = (total, sources);
                 rows.apply(&mut list.rows, Session::order);
             }
-            (Self::Children(list), Delta::Children { stat, readable, total, rows }) => {
-                (list.stat, list.readable, list.total) = (stat, readable, total);
-                rows.apply(&mut list.rows, |a, b| a.name.cmp(&b.name));
+            (Self::Children(list), Delta::Children { list: head, rows }) => {
+                *list = ChildList { rows: std::mem::take(&mut list.rows), ..head };
+                rows.apply(&mut list.rows, |a, b| a.order(b, head.sort));
             }
             (Self::Journal(journal), Delta::Journal { dropped, newest, append }) => {
                 (journal.dropped, journal.newest) = (dropped, newest);
@@ -189,13 +187,13 @@ impl Content {
                 let surplus = journal.events.len().saturating_sub(journal.limit as usize);
                 journal.events.drain(..surplus);
             }
-            _ => return Err(Misfit),
+            _ => return Err(DeltaMismatch),
         }
         Ok(())
     }
 }
 
-/// The events of `after` that follow those of `before`; `None` where `after` is not its continuation.
+/// The events of `after` that follow those of `before`. `None` if some are missing.
 fn journal_between(before: &Journal, after: &Journal) -> Option<Delta> {
     let seen = before.events.last().map_or(0, |event| event.seq);
     let fresh = after.events.partition_point(|event| event.seq <= seen);
@@ -209,14 +207,14 @@ fn journal_between(before: &Journal, after: &Journal) -> Option<Delta> {
     })
 }
 
-/// A row of a list: it has a key that no other row of the list has.
+/// A row with a unique key.
 pub trait Row: Clone + PartialEq {
     /// The key.
     fn key(&self) -> Cow<'_, str>;
 }
 
-impl<T: Row> Rows<T> {
-    /// What changed from `before` to `after`.
+impl<T: Row> RowChanges<T> {
+    /// The changes from `before` to `after`.
     pub fn between(before: &[T], after: &[T]) -> Self {
         let old: HashMap<Cow<'_, str>, &T> = before.iter().map(|row| (row.key(), row)).collect();
         let kept: HashSet<Cow<'_, str>> = after.iter().map(Row::key).collect();
@@ -245,7 +243,7 @@ impl<T: Row> Rows<T> {
     }
 }
 
-/// Two lists, each in this order, as one.
+/// Merges two sorted lists.
 fn merged<T>(left: Vec<T>, right: Vec<T>, order: impl Fn(&T, &T) -> Ordering) -> Vec<T> {
     let mut merged = Vec::with_capacity(left.len() + right.len());
     let mut right = right.into_iter().peekable();
@@ -259,41 +257,18 @@ fn merged<T>(left: Vec<T>, right: Vec<T>, order: impl Fn(&T, &T) -> Ordering) ->
     merged
 }
 
-impl Row for Lock {
-    fn key(&self) -> Cow<'_, str> {
-        self.path.as_str().into()
-    }
+macro_rules! keyed_by {
+    ($key:ident: $($row:ty),*) => {
+        $(impl Row for $row {
+            fn key(&self) -> Cow<'_, str> {
+                self.$key.as_str().into()
+            }
+        })*
+    };
 }
 
-impl Row for Member {
-    fn key(&self) -> Cow<'_, str> {
-        self.path.as_str().into()
-    }
-}
-
-impl Row for Ladder {
-    fn key(&self) -> Cow<'_, str> {
-        self.path.as_str().into()
-    }
-}
-
-impl Row for Queue {
-    fn key(&self) -> Cow<'_, str> {
-        self.path.as_str().into()
-    }
-}
-
-impl Row for Item {
-    fn key(&self) -> Cow<'_, str> {
-        self.name.as_str().into()
-    }
-}
-
-impl Row for Child {
-    fn key(&self) -> Cow<'_, str> {
-        self.name.as_str().into()
-    }
-}
+keyed_by!(path: Lock, Member, HolderRemedies, Queue);
+keyed_by!(name: Item, Child);
 
 impl Row for Session {
     fn key(&self) -> Cow<'_, str> {

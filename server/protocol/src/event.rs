@@ -1,23 +1,26 @@
-//! The record of what happened: a bounded journal that says what it has lost.
+//! The events of a cluster.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Timestamp, ZnodePath, Zxid};
 
-/// One thing that happened.
+/// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Its number in the journal: without gaps, from 1, anew with the server's process.
+    /// Its number, from 1 without gaps. It starts again with the server's process.
     pub seq: u64,
-    /// When it reached the console.
+    /// When the console noticed it.
     pub at: Timestamp,
-    /// What it is.
+    /// What happened.
     pub kind: EventKind,
-    /// The znode that it is about, if it is about one.
+    /// The znode that it is about, if any.
     pub path: Option<ZnodePath>,
-    /// The transaction, where the server is 3.9 or newer and says so.
+    /// The transaction, if the server reports it (3.9 or newer).
     pub zxid: Option<Zxid>,
-    /// What there is to say beyond that: how long the console was blind, the outcome of an action.
+    /// For a change of a znode, the last transaction that the console knew before it. A value of the znode includes the change if its
+    /// `mzxid` is greater.
+    pub previous_zxid: Option<Zxid>,
+    /// Details, such as the duration of a gap or the outcome of an action.
     pub note: Option<String>,
 }
 
@@ -31,10 +34,10 @@ pub enum EventKind {
     Deleted,
     /// A znode's data was changed.
     DataChanged,
-    /// The console was blind for a while: what happened between is unknown, what differs after is in the note.
+    /// The console missed events. The note says what differs after the gap.
     Gap,
-    /// The connection to ZooKeeper changed its state.
+    /// The state of the connection to ZooKeeper changed.
     Status,
-    /// An operator acted through this console.
+    /// A user acted with this console.
     Action,
 }

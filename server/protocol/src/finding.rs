@@ -1,20 +1,22 @@
-//! What is wrong, in a sentence.
+//! Problems of locks, queues, directories and sessions.
+
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{SessionId, ZnodePath};
 
-/// One thing that an operator should know about a lock or a queue.
+/// One problem.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Finding {
-    /// A stable code in lower case with underscores, as `foreign_child`.
+    /// A stable code in lower case with underscores, such as `foreign_child`.
     pub code: String,
-    /// How bad it is.
+    /// How urgent it is.
     pub severity: Severity,
-    /// The whole sentence, with its evidence.
+    /// What is wrong, and the evidence.
     pub sentence: String,
-    /// What it is about: where to look.
-    pub about: About,
+    /// What it is about.
+    pub about: FindingSubject,
     /// The znodes that are the evidence, at most a few.
     pub members: Vec<ZnodePath>,
 }
@@ -22,30 +24,43 @@ pub struct Finding {
 /// What a finding is about.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum About {
-    /// A lock, by its path.
+pub enum FindingSubject {
+    /// The path of a lock.
     Lock(ZnodePath),
-    /// A queue, by its path.
+    /// The path of a queue.
     Queue(ZnodePath),
-    /// A directory that is neither.
+    /// The path of a directory that is neither.
     Directory(ZnodePath),
     /// Sessions that wait for each other.
     Sessions(Vec<SessionId>),
 }
 
-/// How many findings there are of one kind.
+/// The number of findings of one code.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FindingCount {
-    /// The code that they share.
+    /// The code.
     pub code: String,
-    /// The worst of them.
+    /// The highest severity among them.
     pub severity: Severity,
-    /// How many.
+    /// The number of findings.
     pub count: u32,
 }
 
-impl About {
-    /// The path that it names, if it names one.
+impl Finding {
+    /// Creates a finding. `members` are the evidence.
+    pub fn new(
+        code: &str,
+        severity: Severity,
+        about: FindingSubject,
+        sentence: String,
+        members: Vec<ZnodePath>,
+    ) -> Self {
+        Self { code: code.to_owned(), severity, sentence, about, members }
+    }
+}
+
+impl FindingSubject {
+    /// The path, if it is about one.
     pub fn path(&self) -> Option<&ZnodePath> {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Directory(path) => Some(path),
@@ -54,7 +69,20 @@ impl About {
     }
 }
 
-/// How bad something is.
+impl fmt::Display for FindingSubject {
+    /// The path, or the sessions.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Lock(path) | Self::Queue(path) | Self::Directory(path) => fmt::Display::fmt(path, f),
+            Self::Sessions(sessions) => {
+                let sessions: Vec<String> = sessions.iter().map(ToString::to_string).collect();
+                f.write_str(&sessions.join(", "))
+            }
+        }
+    }
+}
+
+/// How urgent a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
@@ -62,6 +90,6 @@ pub enum Severity {
     Info,
     /// Worth looking at.
     Warn,
-    /// Somebody waits who will wait for ever, or work is being lost.
+    /// A client waits for ever, or work is lost.
     Critical,
 }

@@ -1,40 +1,43 @@
-//! The frames of the stream: subscriptions up, states and differences down. Actions never travel here.
+//! The frames of the stream. Actions use HTTP instead.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Content, Delta, RefusalCode, RevisionId, Timestamp, View};
 
-/// The number that a subscriber gives to one of its subscriptions.
+/// A number that the client chooses for a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct SubscriptionId(pub u32);
 
-/// From the browser to the server.
+/// A frame from the browser to the server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ClientFrame {
-    /// Show this view from now on. An id in use is given to the new view.
+    /// Start a subscription, or replace the one with this id.
     Subscribe {
-        /// The subscriber's number for it.
+        /// The id of the subscription.
         id: SubscriptionId,
         /// The name of the cluster.
         cluster: String,
-        /// What to show.
+        /// The view.
         view: View,
+        /// A moment in the past. The view is then sent once. `None` for the present.
+        #[serde(default)]
+        at: Option<Timestamp>,
     },
-    /// Show it no more.
+    /// End a subscription.
     Unsubscribe {
-        /// Which.
+        /// The id of the subscription.
         id: SubscriptionId,
     },
-    /// The answer to a heartbeat, with the heartbeat's time.
+    /// The answer to a heartbeat.
     Pong {
-        /// The time in the heartbeat.
+        /// The time of the heartbeat.
         at: Timestamp,
     },
 }
 
-/// From the server to the browser.
+/// A frame from the server to the browser.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ServerFrame {
@@ -42,63 +45,63 @@ pub enum ServerFrame {
     Hello {
         /// The version of the server.
         version: String,
-        /// The server's clock.
+        /// The time of the server.
         at: Timestamp,
         /// The names of the clusters, in the order of the configuration.
         clusters: Vec<String>,
-        /// Whether the server was started to act on nothing.
+        /// Whether the server executes no actions.
         read_only: bool,
     },
-    /// A view, whole.
+    /// The whole content of a view.
     Snapshot {
-        /// Which subscription.
+        /// The id of the subscription.
         id: SubscriptionId,
-        /// The revision that it shows.
+        /// The revision of the content.
         revision: RevisionId,
-        /// The view.
+        /// The content.
         content: Content,
     },
-    /// What changed in a view.
+    /// The changes of a view.
     Delta {
-        /// Which subscription.
+        /// The id of the subscription.
         id: SubscriptionId,
-        /// The revision of the frame before it in this subscription.
+        /// The revision of the previous frame of this subscription.
         from: RevisionId,
-        /// The revision that it leads to.
+        /// The revision after the changes.
         to: RevisionId,
-        /// What changed.
+        /// The changes.
         delta: Delta,
     },
-    /// A frame was refused; the connection goes on.
+    /// A frame was refused. The connection stays open.
     Refused {
-        /// The subscription that it was about, if it could be read.
+        /// The subscription that the frame was about, if it could be decoded.
         id: Option<SubscriptionId>,
-        /// Why, for programs.
+        /// The reason, for programs.
         code: RefusalCode,
-        /// Why, for people.
+        /// The reason, for people.
         detail: String,
     },
-    /// Once a second: the connection lives, and so old is each cluster's mirror.
+    /// Sent once a second.
     Heartbeat {
-        /// The server's clock.
+        /// The time of the server.
         at: Timestamp,
-        /// The clusters in the order of Hello.
-        clusters: Vec<Pulse>,
-        /// Another number than before when what `GET /session` or `GET /approvals` tells may have changed.
+        /// The state of each cluster, in the order of Hello.
+        clusters: Vec<ClusterHeartbeat>,
+        /// Changes whenever the answers to `GET /session` or `GET /approvals` may have changed.
         notice: u64,
     },
-    /// The server ends the connection.
+    /// The server closes the connection.
     Bye {
-        /// Why, for people.
+        /// The reason, for people.
         reason: String,
     },
 }
 
-/// How a cluster's mirror is at this second.
+/// The age of a cluster's mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pulse {
+pub struct ClusterHeartbeat {
     /// The newest revision.
     pub revision: RevisionId,
-    /// How long ago ZooKeeper last answered, in milliseconds; `None` if it never did.
+    /// How long ago ZooKeeper last answered, in milliseconds. `None` if it never did.
     pub stale_ms: Option<u64>,
 }

@@ -1,144 +1,153 @@
-//! Locks: who holds, who waits, for what and since when.
+//! Locks with their holders and waiters.
 
 use std::cmp::Ordering;
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{Finding, SessionId, Timestamp, ZnodePath, Zxid};
+use crate::{Finding, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
-/// The libraries and classes that lay znodes out in this way, as `kazoo.Lock`. In JSON a text where there is one, a list
-/// of texts where several libraries share one layout.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Recipe(pub Vec<String>);
+/// The libraries and classes that create a layout, such as `kazoo.Lock`. In JSON a string, or a list if several share one layout.
+#[derive(Clone, PartialEq, Eq, Hash, Default)]
+pub struct RecipeNames(pub Vec<String>);
 
-/// A lock, an election, a semaphore: anything that contenders hold and wait for. `M` is how a member is told: with its
-/// age in an HTTP body, without it in the stream, where a clock ticks on the other side.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lock<M = Member> {
-    /// The directory that contenders name when they ask for the lock.
+/// Anything that contenders hold and wait for: a lock, an election, a semaphore.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Lock {
+    /// The directory by which clients know the lock.
     pub path: ZnodePath,
-    /// What it is for.
+    /// The kind of the lock.
     pub kind: LockKind,
-    /// What makes it.
-    pub recipe: Recipe,
-    /// How sure the recognition is.
+    /// The libraries that create such locks.
+    pub recipe: RecipeNames,
+    /// How certain the recognition is.
     pub confidence: Confidence,
-    /// How many may hold at once; `None` where the recipe stores it nowhere and nothing tells.
+    /// The maximum number of holders, if it is known.
     pub capacity: Option<u32>,
-    /// Who holds, first comer first. In lists, the first few.
-    pub holders: Vec<M>,
-    /// Who waits, next in line first. In lists, the first few.
-    pub waiters: Vec<M>,
-    /// How many hold, whatever the length of `holders`.
+    /// The first holders, in their order.
+    pub holders: Vec<Member>,
+    /// The first waiters, the next holder first.
+    pub waiters: Vec<Member>,
+    /// The number of all holders.
     pub held_by: u32,
-    /// How many wait, whatever the length of `waiters`.
+    /// The number of all waiters.
     pub blocked: u32,
-    /// How many contenders wait for it directly or through other locks, everyone behind, all the way down. At least
-    /// `blocked`.
+    /// The number of contenders that wait for it, directly or through other locks. At least `blocked`.
     pub behind: u32,
-    /// Since when the first holder holds. ZooKeeper stores when a contender queued, not when it acquired; so this is what
-    /// the console saw, or else the time since which it may have held.
+    /// Since when the first holder holds, if the console saw it. Otherwise when it queued, which is all that ZooKeeper stores.
     pub held_since: Option<Timestamp>,
-    /// Whether the console saw the first holder acquire; when not, it may hold for less long than `held_since` says.
+    /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
-    /// Since when the waiter that waits longest waits.
+    /// Since when the first waiter waits.
     pub waiting_since: Option<Timestamp>,
-    /// Why the console never acts here, as a whole sentence: the lock is a part of a system that would be harmed. `None`
-    /// where it may act.
+    /// Why the console never acts on it, as a sentence: it is part of a system that would be harmed.
     pub hands_off: Option<String>,
     /// What is wrong with it.
     pub findings: Vec<Finding>,
 }
 
-/// What a lock is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+/// The kind of a lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LockKind {
     /// One holder.
+    #[default]
     Mutex,
     /// Many readers or one writer.
     ReadWrite,
     /// As many holders as there are leases.
     Semaphore,
-    /// One leader among candidates.
+    /// One leader and its candidates.
     Election,
-    /// A holder until a time.
+    /// One holder until a certain time.
     Lease,
-    /// Nobody passes until it opens.
+    /// All wait until it opens, then all hold.
     Barrier,
-    /// Members, none before another.
+    /// Members that are present, with nothing to hold.
     Group,
 }
 
-/// How sure the recognition is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+/// How certain it is that a directory is what it looks like.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Confidence {
-    /// The configuration says so.
+    /// The configuration declares it.
     Declared,
-    /// No other program is known to lay out znodes so.
+    /// No other program is known to create this layout.
     Certain,
-    /// It looks like it; actions are off unless the configuration declares it.
+    /// Other programs may create the same layout. Actions are disabled unless the configuration declares it.
+    #[default]
     Likely,
 }
 
 /// One contender of a lock.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Member {
-    /// Its znode.
+    /// The path of its znode.
     pub path: ZnodePath,
     /// The name of its znode.
     pub name: String,
-    /// What it asks for.
-    pub mode: Mode,
-    /// The session that owns it; `None` on a persistent znode.
+    /// How it holds the lock.
+    pub mode: LockMode,
+    /// The session that owns it. `None` for a persistent znode.
     pub session: Option<SessionId>,
-    /// What the library writes as data, decoded to text; `None` where there is none.
+    /// Who it is, from the data that its library writes.
     pub identity: Option<String>,
-    /// The address of the client, where a server told it.
+    /// The address of the client, if a server reported it.
     pub client: Option<String>,
     /// When it queued.
     pub created: Timestamp,
-    /// Its sequence number; `None` where the recipe has none.
+    /// Its sequence number, if the recipe has any.
     pub sequence: Option<i32>,
     /// The transaction that created the znode.
     pub czxid: Zxid,
     /// The data version of the znode.
     pub version: i32,
-    /// The znode whose change lets this contender go on, as its library watches it; `None` for a holder.
+    /// The znode that its library watches while it waits.
     pub waits_for: Option<ZnodePath>,
-    /// Whether it holds.
+    /// Whether it holds or waits.
     pub state: MemberState,
+    /// The age of its znode in milliseconds. Only in HTTP answers: postcard, which the stream uses, cannot leave out fields.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub age_ms: Option<u64>,
 }
 
-/// What a contender asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+impl From<&Member> for Target {
+    fn from(Member { path, czxid, version, session, .. }: &Member) -> Self {
+        Self { path: path.clone(), czxid: *czxid, version: *version, session: *session }
+    }
+}
+
+/// How a contender holds a lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Mode {
+pub enum LockMode {
     /// Alone.
+    #[default]
     Exclusive,
-    /// To write, alone among readers and writers. It sorts before a reader with the same number (Curator's downgrade).
+    /// To write, alone among readers and writers. It sorts before a reader with the same number, which Curator creates for a
+    /// downgrade.
     Write,
     /// To read, with other readers.
     Read,
     /// One of the leases of a semaphore.
     Lease,
-    /// To lead.
+    /// As a candidate for an election.
     Candidate,
 }
 
-/// Where a contender stands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+/// Whether a contender holds or waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
     /// It holds.
     Holding,
     /// It waits.
+    #[default]
     Waiting,
-    /// It is next and has laid down its lease, and waits for a place (Curator's semaphore).
+    /// Next to hold a Curator semaphore: its lease exists, but waits for a free place.
     Pending,
-    /// It is there, and there is nothing to hold or to wait for (a member of a group).
+    /// A member of a group, which has nothing to hold.
     Present,
 }
 
@@ -146,37 +155,37 @@ pub enum MemberState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LockSort {
-    /// Those with the most contenders behind them first, then those held longest.
+    /// Those that block the most contenders first, then those held longest.
     #[default]
     Blocked,
-    /// Those held longest first.
+    /// Those that have been held longest first.
     Held,
-    /// Those waited for longest first.
+    /// Those with the longest wait first.
     Waiting,
     /// By path.
     Path,
 }
 
-impl Recipe {
+impl RecipeNames {
     /// The recipe with one name.
     pub fn one(name: &str) -> Self {
         Self(vec![name.to_owned()])
     }
 }
 
-impl fmt::Display for Recipe {
+impl fmt::Display for RecipeNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.join(" or "))
     }
 }
 
-impl fmt::Debug for Recipe {
+impl fmt::Debug for RecipeNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl Serialize for Recipe {
+impl Serialize for RecipeNames {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.0.as_slice() {
             [name] if serializer.is_human_readable() => serializer.serialize_str(name),
@@ -185,7 +194,7 @@ impl Serialize for Recipe {
     }
 }
 
-impl<'de> Deserialize<'de> for Recipe {
+impl<'de> Deserialize<'de> for RecipeNames {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
         #[serde(untagged)]
@@ -204,8 +213,14 @@ impl<'de> Deserialize<'de> for Recipe {
 }
 
 impl Member {
-    /// The order in which contenders stand: who has a lease of a semaphore and waits for its answer, which is numbered apart;
-    /// then by sequence number as a signed number, the writer before the reader on equal numbers, else in the order of creation.
+    /// Adds its age at a time, for an HTTP answer.
+    #[must_use]
+    pub fn with_age(self, now: Timestamp) -> Self {
+        Self { age_ms: Some(self.created.millis_until(now)), ..self }
+    }
+
+    /// The order of contenders: pending leases first, which have numbers of their own. Then by sequence number, a writer before a
+    /// reader with the same number, or else by creation.
     pub fn order(&self, other: &Self) -> Ordering {
         let place = |member: &Self| {
             (member.state != MemberState::Pending, member.sequence.map_or(member.czxid.0, i64::from))
@@ -214,41 +229,23 @@ impl Member {
     }
 }
 
-impl<M> Lock<M> {
-    /// The same lock with its members told in another way.
-    pub fn map<N>(self, tell: impl Fn(M) -> N) -> Lock<N> {
-        Lock {
-            holders: self.holders.into_iter().map(&tell).collect(),
-            waiters: self.waiters.into_iter().map(&tell).collect(),
-            path: self.path,
-            kind: self.kind,
-            recipe: self.recipe,
-            confidence: self.confidence,
-            capacity: self.capacity,
-            held_by: self.held_by,
-            blocked: self.blocked,
-            behind: self.behind,
-            held_since: self.held_since,
-            held_seen: self.held_seen,
-            waiting_since: self.waiting_since,
-            hands_off: self.hands_off,
-            findings: self.findings,
-        }
+impl Lock {
+    /// The order of two locks in a list. Never equal, because the path decides last.
+    pub fn order(&self, other: &Self, sort: LockSort) -> Ordering {
+        (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
     }
 
-    /// The order of two locks in a list, with the path as the last word so that no two are equal.
-    pub fn order(&self, other: &Self, sort: LockSort) -> Ordering {
-        // `None` sorts before `Some`, yet a lock that nobody holds or awaits belongs last.
+    /// What a list of locks is sorted by, in ascending order. Locks with equal keys are sorted by path.
+    pub fn sort_key(&self, sort: LockSort) -> [i64; 3] {
+        // A lock that nobody holds or waits for comes last.
         let since = |time: Option<Timestamp>| time.map_or(i64::MAX, |time| time.0);
-        let blocked = || other.behind.cmp(&self.behind).then_with(|| other.blocked.cmp(&self.blocked));
-        let held = || since(self.held_since).cmp(&since(other.held_since));
-        let waiting = || since(self.waiting_since).cmp(&since(other.waiting_since));
-        let first = match sort {
-            LockSort::Blocked => blocked().then_with(held),
-            LockSort::Held => held().then_with(blocked),
-            LockSort::Waiting => waiting().then_with(blocked),
-            LockSort::Path => Ordering::Equal,
-        };
-        first.then_with(|| self.path.cmp(&other.path))
+        let (held, waiting) = (since(self.held_since), since(self.waiting_since));
+        let (behind, blocked) = (-i64::from(self.behind), -i64::from(self.blocked));
+        match sort {
+            LockSort::Blocked => [behind, blocked, held],
+            LockSort::Held => [held, behind, blocked],
+            LockSort::Waiting => [waiting, behind, blocked],
+            LockSort::Path => [0; 3],
+        }
     }
 }

@@ -1,37 +1,37 @@
-//! The path of a znode, parsed once and valid ever after.
+//! The path of a znode.
 
 use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The absolute path of a znode, as ZooKeeper's `PathUtils.validatePath` (3.8) accepts it: it starts with `/`, has no
-/// empty, `.` or `..` segment, no trailing `/` but for the root itself, and no control character.
+/// An absolute path that ZooKeeper's `PathUtils.validatePath` (3.8) accepts: it starts with `/`, has no empty, `.` or `..`
+/// segment, no trailing `/` except for the root, and no control character.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ZnodePath(Arc<str>);
 
-/// Why a text is not the path of a znode.
+/// Why a path is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
-    /// The text is empty or does not begin with a slash.
+    /// It does not start with `/`.
     #[error("a znode path starts with '/'")]
     NotAbsolute,
-    /// A slash follows a slash, or ends the path.
+    /// It contains `//` or ends with `/`.
     #[error("a znode path has no empty segment and no '/' at its end")]
     EmptySegment,
-    /// A segment is `.` or `..`; ZooKeeper has no relative paths.
+    /// A segment is `.` or `..`.
     #[error("a znode path has no '.' or '..' segment")]
     Relative,
-    /// A character that ZooKeeper refuses: NUL, a control character, a surrogate's neighbour or a private one.
+    /// It contains a character that ZooKeeper refuses, such as a control character.
     #[error("a znode path has no control or private-use character")]
     Character,
-    /// More bytes than any path that one request to ZooKeeper could carry.
+    /// It is longer than [`ZnodePath::MAX_BYTES`].
     #[error("a znode path is at most {} bytes long", ZnodePath::MAX_BYTES)]
     TooLong,
 }
 
 impl ZnodePath {
-    /// The longest path that is accepted, in bytes. ZooKeeper's own limit is that of a request, 1 MiB.
+    /// The maximum length. ZooKeeper itself only limits the size of a request, to 1 MiB.
     pub const MAX_BYTES: usize = 64 * 1024;
 
     /// The root, `/`.
@@ -39,7 +39,7 @@ impl ZnodePath {
         Self(Arc::from("/"))
     }
 
-    /// Parses a path. Errors: see [`PathError`].
+    /// Parses a path.
     pub fn parse(text: &str) -> Result<Self, PathError> {
         if text.len() > Self::MAX_BYTES {
             return Err(PathError::TooLong);
@@ -53,7 +53,7 @@ impl ZnodePath {
         Ok(Self(Arc::from(text)))
     }
 
-    /// The path of the child called `name`. Errors: see [`PathError`].
+    /// The path of the child with this name.
     pub fn child(&self, name: &str) -> Result<Self, PathError> {
         if name.contains('/') {
             return Err(PathError::EmptySegment);
@@ -71,12 +71,12 @@ impl ZnodePath {
         Ok(Self(Arc::from(text)))
     }
 
-    /// Whether a text can be the last segment of a path.
+    /// Whether a text is a valid name of a znode.
     pub fn is_name(text: &str) -> bool {
         !text.contains('/') && check_segment(text).is_ok()
     }
 
-    /// The text, with its leading slash.
+    /// The path as a text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -86,7 +86,7 @@ impl ZnodePath {
         self.0.len() == 1
     }
 
-    /// The last segment; empty for the root.
+    /// The last segment. Empty for the root.
     pub fn name(&self) -> &str {
         self.0.rsplit('/').next().unwrap_or_default()
     }
@@ -102,17 +102,17 @@ impl ZnodePath {
         }
     }
 
-    /// The segments from the root down; none for the root itself.
+    /// The segments from the root on. None for the root itself.
     pub fn segments(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.0.split('/').filter(|segment| !segment.is_empty())
     }
 
-    /// The number of segments; 0 for the root.
+    /// The number of segments.
     pub fn depth(&self) -> usize {
         self.segments().count()
     }
 
-    /// Whether this is `ancestor` or lies below it.
+    /// Whether this is `ancestor` or below it.
     pub fn is_within(&self, ancestor: &Self) -> bool {
         ancestor.is_root()
             || self.0.strip_prefix(&*ancestor.0).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -133,6 +133,12 @@ fn check_segment(segment: &str) -> Result<(), PathError> {
 /// The characters that ZooKeeper's `PathUtils.validatePath` refuses.
 fn refused(c: char) -> bool {
     matches!(c, '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..='\u{ffff}')
+}
+
+impl Default for ZnodePath {
+    fn default() -> Self {
+        Self::root()
+    }
 }
 
 impl fmt::Display for ZnodePath {
@@ -173,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_refused_for_its_reason() {
+    fn invalid_path_is_refused_with_reason() {
         let cases = [
             ("", PathError::NotAbsolute),
             ("locks", PathError::NotAbsolute),
@@ -192,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_knows_its_family() {
+    fn parent_child_and_ancestor_of_path() {
         let path = ZnodePath::parse("/app/locks/billing").unwrap();
         assert_eq!(path.name(), "billing");
         assert_eq!(path.parent().unwrap().as_str(), "/app/locks");

@@ -1,82 +1,83 @@
-//! Queues: how deep, how old, how fast, and the items in the order that consumers take them.
+//! Queues and their items.
 
 use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Bytes, Confidence, Finding, Recipe, SessionId, Timestamp, ZnodePath, Zxid};
+use crate::{Bytes, Confidence, Finding, RecipeNames, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
 /// A queue.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Queue {
-    /// The directory that producers and consumers name.
+    /// The directory by which producers and consumers know the queue.
     pub path: ZnodePath,
-    /// In what order items leave it.
+    /// The order of its items.
     pub kind: QueueKind,
-    /// What makes it.
-    pub recipe: Recipe,
-    /// How sure the recognition is.
+    /// The libraries that create such queues.
+    pub recipe: RecipeNames,
+    /// How certain the recognition is.
     pub confidence: Confidence,
-    /// How many item znodes there are, taken ones among them.
+    /// The number of items, including taken ones.
     pub depth: u32,
-    /// How many of them a consumer has taken and not finished; `None` where the recipe deletes an item before it is worked on.
+    /// The number of items that consumers have taken and not finished. `None` if consumers delete an item before they process it.
     pub in_flight: Option<u32>,
-    /// When the oldest item came.
+    /// When the oldest item was created.
     pub oldest: Option<Timestamp>,
-    /// Items that came, a second, over the last minute or as long as the console watches; `None` before there are two readings.
+    /// New items per second over the last minute. `None` before there are two samples.
     pub in_rate: Option<f64>,
-    /// Items that left, a second, likewise.
+    /// Removed items per second over the last minute.
     pub out_rate: Option<f64>,
-    /// How many sessions are seen to consume; `None` where the recipe leaves no trace of them.
+    /// The number of sessions that have taken items. `None` if the recipe does not show it.
     pub consumers: Option<u32>,
-    /// The depth every five seconds, the newest last, at most 60 readings.
+    /// The last 60 depths, one for every five seconds, the newest last.
     pub trend: Vec<u32>,
-    /// Why the console never acts here, as a whole sentence; `None` where it may act.
+    /// Why the console never acts on it, as a sentence.
     pub hands_off: Option<String>,
     /// What is wrong with it.
     pub findings: Vec<Finding>,
 }
 
-/// In what order items leave a queue.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+/// The order in which consumers take items.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum QueueKind {
-    /// First come, first served.
+    /// By creation.
+    #[default]
     Fifo,
-    /// By priority, then first come, first served.
+    /// By priority, then by creation.
     Priority,
-    /// Each at its time.
+    /// By time, and not before it.
     Delay,
-    /// First come, first served, items named by an id.
+    /// By creation. The items have ids.
     Id,
-    /// First come, first served, an item locked while it is worked on.
+    /// By creation. Consumers lock an item while they process it.
     Locking,
-    /// No queue that anybody consumes: what the console has set aside, until somebody replays or deletes it.
+    /// Dead letters of this console, which nobody consumes.
     DeadLetter,
 }
 
 /// One item of a queue.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Item {
-    /// Its znode.
+    /// The path of its znode.
     pub path: ZnodePath,
     /// The name of its znode.
     pub name: String,
-    /// A text whose order, byte by byte, is the order in which consumers take items.
+    /// A text that sorts like the items, byte by byte.
     pub rank: String,
-    /// Its sequence number.
+    /// Its sequence number, if the recipe has any.
     pub sequence: Option<i32>,
-    /// Its priority, the smaller the sooner, where the queue has priorities.
+    /// Its priority, if the queue has priorities. The lowest is taken first.
     pub priority: Option<i64>,
-    /// The time before which no consumer takes it, where the queue delays.
+    /// The time before which no consumer takes it, in a delay queue.
     pub not_before: Option<Timestamp>,
     /// The size of its data in bytes.
     pub size: u32,
-    /// When it came.
+    /// When it was created.
     pub created: Timestamp,
-    /// The session that has taken it.
+    /// The session of the consumer that has taken it.
     pub taken_by: Option<SessionId>,
-    /// The name under which it was taken, where the recipe writes one down.
+    /// The name of the consumer that has taken it, if the recipe stores one.
     #[serde(default)]
     pub owner: Option<String>,
     /// The first bytes of its data, without the recipe's framing.
@@ -85,28 +86,38 @@ pub struct Item {
     pub czxid: Zxid,
     /// Its data version.
     pub version: i32,
-    /// Where it came from and why, where it was set aside.
-    pub letter: Option<Letter>,
+    /// Where a dead letter came from, and why it was moved.
+    #[serde(rename = "letter")]
+    pub dead_letter_origin: Option<DeadLetterOrigin>,
+    /// Its age in milliseconds. Only in HTTP answers: postcard, which the stream uses, cannot leave out fields.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub age_ms: Option<u64>,
 }
 
-/// What is kept of an item that was set aside: the JSON in the znode `origin` below it.
+impl From<&Item> for Target {
+    fn from(Item { path, czxid, version, .. }: &Item) -> Self {
+        Self { path: path.clone(), czxid: *czxid, version: *version, session: None }
+    }
+}
+
+/// Where a dead letter came from: the JSON in the znode `origin` below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Letter {
-    /// The queue that it was an item of.
+pub struct DeadLetterOrigin {
+    /// The queue to which it belonged.
     pub queue: ZnodePath,
-    /// Where the item was.
+    /// The former path of the item.
     pub origin: ZnodePath,
-    /// The path of a new item like it, to which ZooKeeper adds the number.
+    /// The path of a new item like it, to which ZooKeeper appends the number.
     pub prefix: ZnodePath,
     /// The transaction that created the item.
     pub czxid: Zxid,
-    /// When that was.
+    /// When the item was created.
     pub created: Timestamp,
-    /// When it was set aside.
+    /// When it was moved.
     pub at: Timestamp,
-    /// By whom.
+    /// Who moved it.
     pub by: String,
-    /// Why.
+    /// The reason that was given.
     pub reason: String,
     /// The entry of the audit log.
     pub audit_id: String,
@@ -125,25 +136,33 @@ pub enum QueueSort {
     Path,
 }
 
-impl Letter {
-    /// The name of the znode, below the item, that carries it.
-    pub const NAME: &str = "origin";
-    /// The dead letters of a queue are in a directory beside it, called after the queue with this at its end.
+impl DeadLetterOrigin {
+    /// The name of the znode that stores the origin.
+    pub const ZNODE_NAME: &str = "origin";
+    /// What follows the name of the queue in the name of the directory for its dead letters.
     pub const DIRECTORY_SUFFIX: &str = "-dead-letter";
 }
 
 impl Item {
-    /// The most bytes of data that `preview` carries.
+    /// The maximum length of `preview`.
     pub const PREVIEW_BYTES: usize = 256;
 
-    /// How the data of an item of a Curator queue begins.
-    pub const FRAME: [u8; 4] = [0, 1, 0, 1];
+    /// The first bytes of an item in a Curator queue.
+    pub const CURATOR_FRAME: [u8; 4] = [0, 1, 0, 1];
 
-    /// The data of an item of a Curator queue without its framing; of several items in one znode the first. `None` for other data.
-    pub fn unframed(data: &[u8]) -> Option<&[u8]> {
-        let (length, rest) = data.strip_prefix(&Self::FRAME)?.strip_prefix(&[1])?.split_first_chunk::<4>()?;
+    /// The data of an item of a Curator queue without its framing, or of the first item if several share the znode. `None` for
+    /// other data.
+    pub fn without_curator_frame(data: &[u8]) -> Option<&[u8]> {
+        let (length, rest) =
+            data.strip_prefix(&Self::CURATOR_FRAME)?.strip_prefix(&[1])?.split_first_chunk::<4>()?;
         let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
         Some(&rest[..rest.len().min(length)])
+    }
+
+    /// Adds its age at a time, for an HTTP answer.
+    #[must_use]
+    pub fn with_age(self, now: Timestamp) -> Self {
+        Self { age_ms: Some(self.created.millis_until(now)), ..self }
     }
 
     /// The order in which consumers take items.
@@ -153,14 +172,17 @@ impl Item {
 }
 
 impl Queue {
-    /// The order of two queues in a list, with the path as the last word so that no two are equal.
+    /// The order of two queues in a list. Never equal, because the path decides last.
     pub fn order(&self, other: &Self, sort: QueueSort) -> Ordering {
-        let oldest = |queue: &Self| queue.oldest.map_or(i64::MAX, |time| time.0);
-        let first = match sort {
-            QueueSort::Oldest => oldest(self).cmp(&oldest(other)),
-            QueueSort::Depth => other.depth.cmp(&self.depth),
-            QueueSort::Path => Ordering::Equal,
-        };
-        first.then_with(|| self.path.cmp(&other.path))
+        (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
+    }
+
+    /// What a list of queues is sorted by, in ascending order. Queues with equal keys are sorted by path.
+    pub fn sort_key(&self, sort: QueueSort) -> [i64; 3] {
+        match sort {
+            QueueSort::Oldest => [self.oldest.map_or(i64::MAX, |time| time.0), 0, 0],
+            QueueSort::Depth => [-i64::from(self.depth), 0, 0],
+            QueueSort::Path => [0; 3],
+        }
     }
 }

@@ -1,125 +1,126 @@
-//! Declared recipes: layouts that a configuration tells, and how one is tried before it is kept.
+//! Recipes: built-in ones, and those that the configuration declares.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Confidence, LockKind, Member, QueueKind, Recipe, ZnodePath};
+use crate::{Confidence, LockKind, Member, QueueKind, RecipeNames, ZnodePath};
 
-/// A layout of an organisation's own: a `[[recipe]]` of the configuration, or the body of a trial.
+/// A declared layout: a `[[recipe]]` of the configuration, or the body of a trial.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Declaration {
-    /// Its name, 1 to 64 letters, digits, `-`, `_` and `.`; the recipe is called `declared.NAME`.
+    /// Its name: 1 to 64 letters, digits, `-`, `_` and `.`. The recipe is called `declared.NAME`.
     pub name: String,
-    /// Which directories: a path in which `*` stands for one segment (or a part of one) and `**` for any number.
+    /// The paths of the directories. `*` matches one segment or a part of one, `**` any number of segments.
     pub path: String,
-    /// What a directory is.
+    /// What each directory is.
     pub kind: DeclaredKind,
-    /// A regular expression that the whole name of a member matches. The group `sequence` is the number that they stand by,
-    /// the group `priority` the number before it in a priority queue; without a number they stand in the order of creation.
+    /// A regular expression for the whole names of the members. They are sorted by the number in the group `sequence`, in a
+    /// priority queue first by that in the group `priority`. Without a number they are sorted by creation.
     pub members: String,
-    /// Of a read/write lock: which of the members ask to read, as a regular expression on the name.
+    /// For a read/write lock: a regular expression for the names of readers.
     #[serde(default)]
     pub readers: Option<String>,
     /// Whether the members of a lock are persistent. Items of queues always are.
     #[serde(default)]
     pub persistent: bool,
-    /// Of a semaphore: how many may hold at once.
+    /// For a semaphore: the maximum number of holders.
     #[serde(default)]
     pub capacity: Option<u32>,
-    /// How a member's data names who it is.
+    /// How the identity of a member is read from its data.
     #[serde(default)]
     pub identity: IdentityDecoder,
-    /// Whether a name is never given twice (it carries a UUID, say). When not, the directory is pinned during a release.
+    /// Whether names are never used twice, for example because they contain a UUID. If not, the directory is pinned during a
+    /// release.
     #[serde(default)]
     pub unique_names: bool,
 }
 
-/// What a declared directory is.
+/// The kind of a declared directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DeclaredKind {
-    /// One line, the first holds.
+    /// The first member holds.
     Mutex,
-    /// One line of readers and writers.
+    /// Readers and writers.
     ReadWrite,
-    /// One line, the first `capacity` hold.
+    /// The first `capacity` members hold.
     Semaphore,
-    /// One line, the first leads.
+    /// The first member leads.
     Election,
-    /// Members, none before another.
+    /// Members that are present, with nothing to hold.
     Group,
-    /// Items, first come, first served.
+    /// Items in the order of their creation.
     Queue,
-    /// Items by priority, the smaller the sooner.
+    /// Items sorted by priority. The lowest is taken first.
     PriorityQueue,
 }
 
-/// How a member's data names who it is.
+/// How the identity of a member is read from its data.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IdentityDecoder {
-    /// It does not.
+    /// The data contains no identity.
     None,
-    /// The data is the name, as UTF-8.
+    /// The data is a text.
     #[default]
     Utf8,
-    /// The data is JSON, and the name is where this JSON pointer (RFC 6901) leads: `/owner/host`.
+    /// The data is JSON, and this JSON pointer (RFC 6901) leads to the text, for example `/owner/host`.
     Json(String),
-    /// The data is a number of bytes, shown in hexadecimal.
+    /// The data is binary and shown in hexadecimal.
     Hex,
 }
 
-/// What a declaration would recognise now.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trial {
-    /// How many directories match the path.
+/// What a declaration would recognise.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct RecipeTrial {
+    /// The number of directories that match the path.
     pub paths: u32,
-    /// How many of them have at least one member, or are empty.
+    /// The number of them that have at least one member, or are empty.
     pub recognised: u32,
-    /// How many of them are another system's own, where nothing is ever done while they are not declared.
+    /// The number of them that belong to a system on which the console never acts without a declaration.
     pub protected: u32,
-    /// The first few of them.
+    /// The first ones.
     pub matches: Vec<TrialMatch>,
-    /// The declaration as it is written in the configuration, as TOML.
+    /// The declaration in the format of the configuration.
     pub toml: String,
 }
 
 /// One directory that a declaration matches.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TrialMatch {
-    /// Where it is.
+    /// Its path.
     pub path: ZnodePath,
-    /// How many of its children are members.
+    /// The number of children that are members.
     pub members: u32,
-    /// How many are not.
+    /// The number of other children.
     pub others: u32,
-    /// Who would hold, at most 3; empty for a queue.
+    /// The first 3 holders. Empty for a queue.
     pub holders: Vec<Member>,
-    /// How many would wait, or how deep the queue would be.
+    /// The number of waiters, or the depth of the queue.
     pub waiting: u32,
-    /// What it is recognised as without the declaration.
-    pub today: Option<Recipe>,
-    /// Why nothing is ever done there while it is not declared, as a whole sentence.
+    /// The recipe that is recognised without the declaration.
+    pub today: Option<RecipeNames>,
+    /// Why the console never acts on it without the declaration, as a sentence.
     pub hands_off: Option<String>,
 }
 
-/// One recipe that the console knows.
+/// A built-in recipe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownRecipe {
+pub struct BuiltInRecipe {
     /// The libraries and classes.
-    pub recipe: Recipe,
-    /// What it is, a kind of lock or of queue.
-    pub kind: KnownKind,
-    /// The most certain that it is recognised.
+    pub recipe: RecipeNames,
+    /// The kind of lock or queue.
+    pub kind: RecipeKind,
+    /// How certain the recognition can be.
     pub confidence: Confidence,
     /// The layout, in a sentence.
     pub layout: String,
 }
 
-/// What a recipe makes.
+/// What a recipe creates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum KnownKind {
+pub enum RecipeKind {
     /// A lock of this kind.
     Lock(LockKind),
     /// A queue of this kind.

@@ -1,14 +1,13 @@
-//! The subscriber's side of the stream, without socket, clock or async: frames in, changes out.
+//! The client's side of the stream, without I/O: frames in, changes out.
 //!
-//! A delta is applied only where it starts at the revision that the last frame ended with; else the replica asks for the
-//! view anew. So it can be behind, but never wrong.
+//! A delta is applied only if it starts at the revision of the previous frame. Otherwise the client must subscribe again.
 
 use std::collections::BTreeMap;
 
-use crate::frame::Pulse;
+use crate::frame::ClusterHeartbeat;
 use crate::{ClientFrame, Content, RefusalCode, RevisionId, ServerFrame, SubscriptionId, Timestamp, View};
 
-/// The views that a subscriber asked for, as far as it has seen them.
+/// The subscriptions of a client, with their contents.
 #[derive(Debug, Default)]
 pub struct Replica {
     subscriptions: BTreeMap<SubscriptionId, Subscription>,
@@ -19,61 +18,71 @@ pub struct Replica {
 struct Subscription {
     cluster: String,
     view: View,
-    seen: Option<(RevisionId, Content)>,
+    at: Option<Timestamp>,
+    current: Option<(RevisionId, Content)>,
 }
 
-/// What a frame meant.
+/// What a frame means for the client.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Received {
-    /// The server said hello.
+    /// The first frame of a connection.
     Hello {
         /// The version of the server.
         version: String,
-        /// The server's clock.
+        /// The time of the server.
         at: Timestamp,
         /// The names of the clusters.
         clusters: Vec<String>,
-        /// Whether the server acts on nothing.
+        /// Whether the server executes no actions.
         read_only: bool,
     },
-    /// The content of this subscription changed.
+    /// The content of a subscription has changed.
     Changed(SubscriptionId),
-    /// A frame was missed: send this to be right again.
+    /// A frame was missed. Send this one to subscribe again.
     Resubscribe(ClientFrame),
     /// The server refused a frame.
     Refused {
-        /// The subscription that it was about.
+        /// The subscription that the frame was about.
         id: Option<SubscriptionId>,
-        /// Why, for programs.
+        /// The reason, for programs.
         code: RefusalCode,
-        /// Why, for people.
+        /// The reason, for people.
         detail: String,
     },
-    /// The connection lives: send the pong.
+    /// The connection is alive.
     Heartbeat {
         /// The answer to send.
         pong: ClientFrame,
-        /// The server's clock.
+        /// The time of the server.
         at: Timestamp,
-        /// How old each mirror is, in the order of Hello.
-        clusters: Vec<Pulse>,
-        /// Another number than before when who may do what, or what waits for approval, may have changed.
+        /// The state of each cluster, in the order of Hello.
+        clusters: Vec<ClusterHeartbeat>,
+        /// Changes whenever the user's permissions or the requests for approval may have changed.
         notice: u64,
     },
-    /// The server ends the connection.
+    /// The server closes the connection, for this reason.
     Bye(String),
-    /// The frame was about a subscription that is no more.
-    Nothing,
+    /// The frame was about a subscription that has ended.
+    Ignored,
 }
 
 impl Replica {
-    /// Begins a subscription. The frame is to be sent now if there is a connection; after a reconnect
-    /// [`Replica::declare`] says it again.
+    /// Starts a subscription. Send the frame if there is a connection. After a reconnect use [`Replica::subscribe_frames`].
     pub fn subscribe(&mut self, cluster: &str, view: View) -> (SubscriptionId, ClientFrame) {
+        self.subscribe_at(cluster, view, None)
+    }
+
+    /// The same for a moment in the past, if there is one.
+    pub fn subscribe_at(
+        &mut self,
+        cluster: &str,
+        view: View,
+        at: Option<Timestamp>,
+    ) -> (SubscriptionId, ClientFrame) {
         self.next += 1;
         let id = SubscriptionId(self.next);
-        let subscription = Subscription { cluster: cluster.to_owned(), view, seen: None };
-        let frame = subscription.declare(id);
+        let subscription = Subscription { cluster: cluster.to_owned(), view, at, current: None };
+        let frame = subscription.subscribe_frame(id);
         self.subscriptions.insert(id, subscription);
         (id, frame)
     }
@@ -84,27 +93,27 @@ impl Replica {
         ClientFrame::Unsubscribe { id }
     }
 
-    /// All that is to be sent on a new connection. What was seen stays until the new snapshots come.
-    pub fn declare(&self) -> Vec<ClientFrame> {
-        self.subscriptions.iter().map(|(id, subscription)| subscription.declare(*id)).collect()
+    /// The frames to send on a new connection. The old contents stay until the new ones arrive.
+    pub fn subscribe_frames(&self) -> Vec<ClientFrame> {
+        self.subscriptions.iter().map(|(id, subscription)| subscription.subscribe_frame(*id)).collect()
     }
 
-    /// What a subscription shows; `None` before its first frame.
+    /// The content of a subscription. `None` before its first frame.
     pub fn content(&self, id: SubscriptionId) -> Option<&Content> {
-        self.subscriptions.get(&id)?.seen.as_ref().map(|(_, content)| content)
+        self.subscriptions.get(&id)?.current.as_ref().map(|(_, content)| content)
     }
 
-    /// The cluster and the view that a subscription is of.
+    /// The cluster and the view of a subscription.
     pub fn view(&self, id: SubscriptionId) -> Option<(&str, &View)> {
         self.subscriptions.get(&id).map(|subscription| (subscription.cluster.as_str(), &subscription.view))
     }
 
-    /// The revision that a subscription shows; `None` before its first frame.
+    /// The revision of a subscription. `None` before its first frame.
     pub fn revision(&self, id: SubscriptionId) -> Option<RevisionId> {
-        self.subscriptions.get(&id)?.seen.as_ref().map(|(revision, _)| *revision)
+        self.subscriptions.get(&id)?.current.as_ref().map(|(revision, _)| *revision)
     }
 
-    /// Takes a frame in.
+    /// Processes a frame.
     pub fn receive(&mut self, frame: ServerFrame) -> Received {
         match frame {
             ServerFrame::Hello { version, at, clusters, read_only } => {
@@ -112,14 +121,14 @@ impl Replica {
             }
             ServerFrame::Snapshot { id, revision, content } => match self.subscriptions.get_mut(&id) {
                 Some(subscription) => {
-                    subscription.seen = Some((revision, content));
+                    subscription.current = Some((revision, content));
                     Received::Changed(id)
                 }
-                None => Received::Nothing,
+                None => Received::Ignored,
             },
             ServerFrame::Delta { id, from, to, delta } => match self.subscriptions.get_mut(&id) {
-                Some(subscription) => subscription.advance(id, from, to, delta),
-                None => Received::Nothing,
+                Some(subscription) => subscription.apply(id, from, to, delta),
+                None => Received::Ignored,
             },
             ServerFrame::Refused { id, code, detail } => Received::Refused { id, code, detail },
             ServerFrame::Heartbeat { at, clusters, notice } => {
@@ -131,33 +140,33 @@ impl Replica {
 }
 
 impl Subscription {
-    fn declare(&self, id: SubscriptionId) -> ClientFrame {
-        ClientFrame::Subscribe { id, cluster: self.cluster.clone(), view: self.view.clone() }
+    fn subscribe_frame(&self, id: SubscriptionId) -> ClientFrame {
+        ClientFrame::Subscribe { id, cluster: self.cluster.clone(), view: self.view.clone(), at: self.at }
     }
 
-    fn advance(
+    fn apply(
         &mut self,
         id: SubscriptionId,
         from: RevisionId,
         to: RevisionId,
         delta: crate::Delta,
     ) -> Received {
-        if let Some((revision, content)) = &mut self.seen
+        if let Some((revision, content)) = &mut self.current
             && *revision == from
             && content.apply(delta).is_ok()
         {
             *revision = to;
             return Received::Changed(id);
         }
-        self.seen = None;
-        Received::Resubscribe(self.declare(id))
+        self.current = None;
+        Received::Resubscribe(self.subscribe_frame(id))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::delta::Rows;
+    use crate::delta::RowChanges;
     use crate::view::LockList;
     use crate::{Delta, lock::LockSort};
 
@@ -166,11 +175,11 @@ mod tests {
     }
 
     fn delta(total: u32) -> Delta {
-        Delta::Locks { total, rows: Rows { remove: Vec::new(), upsert: Vec::new() } }
+        Delta::Locks { total, rows: RowChanges { remove: Vec::new(), upsert: Vec::new() } }
     }
 
     #[test]
-    fn a_gap_in_the_chain_asks_for_the_view_anew() {
+    fn missed_delta_resubscribes() {
         let mut replica = Replica::default();
         let view = View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 };
         let (id, declared) = replica.subscribe("demo", view);
@@ -185,9 +194,9 @@ mod tests {
         let after_a_gap = ServerFrame::Delta { id, from: at(10), to: at(11), delta: delta(3) };
         assert_eq!(replica.receive(after_a_gap), Received::Resubscribe(declared.clone()));
         assert_eq!(replica.content(id), None);
-        assert_eq!(replica.declare(), vec![declared]);
+        assert_eq!(replica.subscribe_frames(), vec![declared]);
         replica.unsubscribe(id);
         let late = ServerFrame::Snapshot { id, revision: at(12), content: list(9) };
-        assert_eq!(replica.receive(late), Received::Nothing);
+        assert_eq!(replica.receive(late), Received::Ignored);
     }
 }

@@ -1,4 +1,4 @@
-//! Sessions: who is behind an ephemeral znode, as the tree and the servers tell it.
+//! Sessions with their clients.
 
 use std::cmp::Ordering;
 
@@ -11,57 +11,59 @@ use crate::{SessionId, Timestamp, ZnodePath};
 pub struct Session {
     /// Its id.
     pub session: SessionId,
-    /// What the servers say of its client.
-    pub peer: Peer,
-    /// What it calls itself, where a library writes that down.
+    /// What the servers report about its client.
+    #[serde(rename = "peer")]
+    pub client_info: ClientInfo,
+    /// The name under which it contends, if its library stores one.
     pub identity: Option<String>,
-    /// The locks that it holds, at most 100.
+    /// The first 100 locks that it holds.
     pub holds: Vec<ZnodePath>,
-    /// The locks that it waits for, at most 100.
+    /// The first 100 locks for which it waits.
     pub waits: Vec<ZnodePath>,
-    /// How many ephemeral znodes it owns; all of them go when it ends.
+    /// The number of its ephemeral znodes, which are deleted when it ends.
     pub ephemerals: u32,
-    /// How many contenders wait for it, directly or through others, all the way down.
+    /// The number of contenders that wait for it, directly or through other sessions.
     pub behind: u32,
     /// When the oldest of its ephemeral znodes was created.
     pub since: Timestamp,
 }
 
-/// What the servers say of a session's client. Every field is `None` where none told it.
+/// What the servers report about the client of a session. `None` for what no server reported.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-pub struct Peer {
-    /// The address of the client, as `10.2.0.7:51234` or `[::1]:51234`.
+pub struct ClientInfo {
+    /// The address of the client, such as `10.2.0.7:51234` or `[::1]:51234`.
     pub client: Option<String>,
-    /// The server that it is connected to, as `HOST:PORT` of the connect string.
+    /// The server to which it is connected, as `HOST:PORT` of the connect string.
     pub server: Option<String>,
-    /// The time-out that was agreed upon, in milliseconds.
+    /// The negotiated timeout in milliseconds.
     pub timeout_ms: Option<u32>,
-    /// When it ends unless it is heard from before, by the console's clock, within a tick of the server (2 s by default).
+    /// When the session expires unless its client sends something before, by the console's clock, with an error of up to one tick
+    /// of the server (2 s by default).
     pub expires: Option<Timestamp>,
-    /// Whether it has a connection to a server that was asked. `Some(false)` only where every server was.
+    /// Whether it is connected to a server. `Some(false)` only if every server answered.
     pub connected: Option<bool>,
-    /// The last operation that it sent, as the server names it: `GETC`, `PING`.
+    /// The last operation that it sent, such as `GETC` or `PING`.
     pub last_operation: Option<String>,
 }
 
-/// What one server was asked about its sessions, and what it told.
+/// How one server was asked for its sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Source {
+pub struct SessionSource {
     /// The server, as `HOST:PORT` of the connect string.
     pub server: String,
     /// How it answered.
     pub by: SourceKind,
-    /// Where it did not tell all: what is missing and how to allow it, as a whole sentence.
+    /// What it did not report and how to allow that, as a sentence.
     pub problem: Option<String>,
 }
 
-/// How a server tells of its sessions.
+/// How a server reports its sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SourceKind {
-    /// Its AdminServer, by HTTP.
+    /// By HTTP, with its AdminServer.
     AdminServer,
-    /// The four-letter words.
+    /// With the four-letter words.
     FourLetterWords,
     /// Not at all.
     Nothing,

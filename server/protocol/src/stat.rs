@@ -1,10 +1,10 @@
-//! What ZooKeeper keeps about a znode beside its data.
+//! The metadata of a znode.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{SessionId, Timestamp, Zxid};
 
-/// The eleven fields of ZooKeeper's `Stat`, by their ZooKeeper names in JSON.
+/// ZooKeeper's `Stat`, with its names in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Stat {
@@ -36,22 +36,24 @@ pub struct Stat {
 impl Stat {
     /// The session that owns the znode, if it is ephemeral.
     pub fn owner(&self) -> Option<SessionId> {
-        SessionId::owner(self.ephemeral_owner)
+        SessionId::from_ephemeral_owner(self.ephemeral_owner)
     }
 
-    /// How many children were ever created here, which is the number that the next sequential child gets.
-    /// Source: `cversion` counts creations and deletions, `num_children` their difference; seen on servers 3.8.0, 3.9.3.
+    /// How many children were ever created, which is the number of the next sequential child.
+    ///
+    /// Source: `cversion` counts creations and deletions, `num_children` is their difference; observed with servers 3.8.0 and
+    /// 3.9.3.
     pub fn children_created(&self) -> u32 {
         (self.cversion as u32).wrapping_add(self.num_children as u32) >> 1
     }
 
-    /// How many children were ever deleted here.
+    /// How many children were ever deleted.
     pub fn children_deleted(&self) -> u32 {
         (self.cversion as u32).wrapping_sub(self.num_children as u32) >> 1
     }
 }
 
-/// `ephemeralOwner` is written as a session id, and as `0x0000000000000000` when there is none.
+/// `ephemeralOwner` as a session id, `0x0000000000000000` if there is none.
 mod owner {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,114 +1,137 @@
-//! Views: what a screen asks for, and what it gets.
+//! What a page of the site subscribes to ([`View`]), and what it shows ([`Content`]).
 
 use serde::{Deserialize, Serialize};
 
 use crate::finding::FindingCount;
-use crate::ladder::{Ladder, Rung};
 use crate::lock::LockSort;
 use crate::queue::QueueSort;
-use crate::session::{Session, Source};
+use crate::remedy::{HolderRemedies, Remedy};
+use crate::session::{Session, SessionSource};
+use crate::znode::ChildSort;
 use crate::{
     Child, ClusterInfo, Event, Finding, Item, Lock, LockKind, Member, Node, Queue, SessionId, Stat, ZnodePath,
 };
 
-/// What a screen asks for. Every view is of one cluster.
+/// A part of a cluster that a page shows.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum View {
-    /// How the cluster's mirror stands.
+    /// The state of the cluster's mirror.
     Status,
-    /// What is wrong, first.
+    /// The most urgent problems, locks and queues.
     Overview,
     /// The locks.
     Locks {
-        /// Only those whose path, identity or session contains this text, in any case; empty for all.
+        /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
         query: String,
         /// Their order.
         sort: LockSort,
-        /// At most so many, up to [`View::MAX_ROWS`].
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
         limit: u32,
     },
     /// One lock with its members.
     Lock {
-        /// Where it is.
+        /// The path of the lock.
         path: ZnodePath,
     },
     /// The queues.
     Queues {
-        /// Only those whose path contains this text, in any case; empty for all.
+        /// Only those whose path contains this text, ignoring case. Empty for all.
         query: String,
         /// Their order.
         sort: QueueSort,
-        /// At most so many, up to [`View::MAX_ROWS`].
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
         limit: u32,
     },
-    /// One queue with a window of its items.
+    /// One queue with a range of its items.
     Queue {
-        /// Where it is.
+        /// The path of the queue.
         path: ZnodePath,
-        /// The place of the window's first item, from 0.
+        /// The index of the first item.
         start: u32,
-        /// At most so many, up to [`View::MAX_ROWS`].
+        /// The maximum number of items, up to [`View::MAX_ROWS`].
         limit: u32,
     },
-    /// A window of the children of a znode, sorted by name.
-    Children {
-        /// The parent.
-        path: ZnodePath,
-        /// Only those whose name contains this text, in any case; empty for all.
-        query: String,
-        /// The place of the window's first child, from 0.
-        start: u32,
-        /// At most so many, up to [`View::MAX_ROWS`].
-        limit: u32,
-    },
-    /// The sessions that own an ephemeral znode, those that block the most first.
+    /// A range of the children of a znode.
+    Children(ChildRange),
+    /// The sessions with ephemeral znodes, those that block the most first.
     Sessions {
-        /// Only those whose id, client, identity, lock or wait contains this text, in any case; empty for all.
+        /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
         query: String,
-        /// At most so many, up to [`View::MAX_ROWS`].
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
         limit: u32,
     },
     /// One session.
     Session {
-        /// Which.
+        /// The id of the session.
         session: SessionId,
     },
     /// Who waits for whom.
     Waits,
-    /// What is wrong, the worst first.
+    /// The findings, the worst first.
     Findings {
         /// Only those with this code; `None` for all.
         code: Option<String>,
-        /// At most so many, up to [`View::MAX_ROWS`].
+        /// The maximum number of findings, up to [`View::MAX_ROWS`].
         limit: u32,
     },
-    /// One znode, from the mirror: its data may be cut, its ACL is not known.
+    /// One znode, from the mirror: its data may be truncated, and its ACL is not known.
     Node {
-        /// Which.
+        /// The path of the znode.
         path: ZnodePath,
     },
     /// The newest events.
     Journal {
-        /// Only those at or below this znode; `None` for all.
+        /// Only those at or below this znode. `None` for all.
         path: Option<ZnodePath>,
-        /// At most so many, up to [`View::MAX_ROWS`].
+        /// The maximum number of events, up to [`View::MAX_ROWS`].
         limit: u32,
     },
 }
 
+/// Some of the children of a znode.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ChildRange {
+    /// The parent.
+    pub path: ZnodePath,
+    /// Only those whose name contains this text, ignoring case. Empty for all.
+    pub query: String,
+    /// Their order. It is by name if more than [`ChildSort::MAX_CHILDREN`] match.
+    #[serde(default)]
+    pub sort: ChildSort,
+    /// The index of the first child.
+    pub start: u32,
+    /// The name of the child in the middle of the range, instead of `start`.
+    #[serde(default)]
+    pub around: Option<String>,
+    /// The maximum number of children, up to [`View::MAX_ROWS`].
+    pub limit: u32,
+    /// Whether to include the beginning of their data.
+    #[serde(default)]
+    pub values: bool,
+}
+
+impl ChildRange {
+    /// The first children by name.
+    pub fn first(path: ZnodePath, limit: u32) -> Self {
+        let (query, sort) = (String::new(), ChildSort::Name);
+        Self { path, query, sort, start: 0, around: None, limit, values: false }
+    }
+}
+
 impl View {
-    /// The most rows that a view carries.
+    /// The maximum number of rows of a view.
     pub const MAX_ROWS: u32 = 10_000;
 
-    /// The same view with another limit, where it has one.
+    /// The same view with another limit, if it has one.
     #[must_use]
-    pub fn limited(mut self, most: u32) -> Self {
+    pub fn with_limit(mut self, most: u32) -> Self {
         match &mut self {
             Self::Locks { limit, .. }
             | Self::Queues { limit, .. }
             | Self::Queue { limit, .. }
-            | Self::Children { limit, .. }
+            | Self::Children(ChildRange { limit, .. })
             | Self::Sessions { limit, .. }
             | Self::Findings { limit, .. }
             | Self::Journal { limit, .. } => *limit = most,
@@ -123,7 +146,7 @@ impl View {
     }
 }
 
-/// What a view shows at one revision.
+/// What a view shows of one revision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Content {
@@ -149,246 +172,248 @@ pub enum Content {
     Waits(WaitGraph),
     /// Of [`View::Findings`].
     Findings(FindingList),
-    /// Of [`View::Node`]; `None` while there is no such znode.
+    /// Of [`View::Node`]. `None` if the znode does not exist.
     Node(Option<Box<Node>>),
     /// Of [`View::Journal`].
     Journal(Journal),
 }
 
-/// What is wrong, first; then the few that matter most.
+/// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Overview {
-    /// How many locks there are.
+    /// The number of locks.
     pub locks: u32,
-    /// How many of them somebody waits for.
+    /// The number of locks with waiting clients.
     pub contended: u32,
-    /// How many contenders wait in all.
+    /// The number of contenders that wait for a lock.
     pub blocked: u32,
-    /// How many queues there are.
+    /// The number of queues.
     pub queues: u32,
-    /// How many items they hold in all.
+    /// The number of items in all queues.
     pub items: u64,
-    /// Sessions that wait for each other in a circle, one list a circle.
+    /// The deadlocks.
     pub deadlocks: Vec<Deadlock>,
-    /// What is wrong, the worst first, at most 20.
+    /// The worst findings, at most 20.
     pub findings: Vec<Finding>,
-    /// How many findings there are in all, by their code, the worst first.
+    /// The number of findings of each code, the worst code first.
     pub finding_counts: Vec<FindingCount>,
-    /// The locks that block the most, then others that are held, at most 10. Those with problems come first.
+    /// The locks that block the most, then others that are held, at most 10. Those with problems are first.
     pub top_locks: Vec<Lock>,
-    /// The queues with the oldest items, at most 10. Those with problems come first.
+    /// The queues with the oldest items, at most 10. Those with problems are first.
     pub top_queues: Vec<Queue>,
 }
 
-/// Sessions that wait for each other in a circle.
+/// Sessions that wait for each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deadlock {
-    /// When the last of them began to wait, which closed the circle.
+    /// When the last one of them began to wait.
     pub since: crate::Timestamp,
-    /// The circle: each holds what the one before it waits for.
+    /// The cycle: each session holds the lock for which the previous one waits.
     pub members: Vec<DeadlockMember>,
-    /// Whether it has existed for a second. A newer one may be over already, and its last znode not read yet.
+    /// Whether it has existed for a second. A newer one may have ended already, because the mirror is slightly late.
     pub confirmed: bool,
-    /// Who is best freed from it, and why; `None` where nobody in it holds what the console may release.
+    /// The holder to release. `None` if the console may release none of them.
     pub victim: Option<Victim>,
 }
 
-/// The holder whose release breaks a deadlock at the least cost.
+/// The holder of a deadlock whose release affects the fewest waiters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Victim {
     /// Its session.
     pub session: SessionId,
-    /// The lock that it holds in the circle.
+    /// The lock that it holds in the cycle.
     pub lock: ZnodePath,
-    /// The znode with which it holds it.
+    /// The znode with which it holds the lock.
     pub member: ZnodePath,
-    /// How many contenders wait for what its session holds, in the circle and beside it.
+    /// The number of contenders that wait for all locks of its session.
     pub behind: u32,
-    /// Why it was chosen, as a whole sentence.
+    /// Why it was chosen, as a sentence.
     pub sentence: String,
 }
 
-/// One session in a circle.
+/// One session of a deadlock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadlockMember {
     /// The session.
     pub session: SessionId,
-    /// What it calls itself, where a library writes that down.
+    /// The name under which it contends, if its library stores one.
     pub identity: Option<String>,
     /// The lock that it holds.
     pub holds: ZnodePath,
-    /// The lock that it waits for.
+    /// The lock for which it waits.
     pub waits_for: ZnodePath,
 }
 
-/// The locks that a filter lets through.
+/// The locks or queues that match a query.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub struct LockList {
+pub struct SortedList<T, S> {
     /// The order of the rows.
-    pub sort: LockSort,
-    /// How many the filter lets through, whatever the limit.
+    pub sort: S,
+    /// The number of all matches, regardless of the limit.
     pub total: u32,
-    /// The first of them; each with at most 4 holders and 1 waiter.
-    pub rows: Vec<Lock>,
+    /// The first ones.
+    pub rows: Vec<T>,
 }
+
+/// The locks that match a query, each with at most 4 holders and 1 waiter.
+pub type LockList = SortedList<Lock, LockSort>;
+
+/// The queues that match a query.
+pub type QueueList = SortedList<Queue, QueueSort>;
 
 /// One lock with its members.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LockDetail {
-    /// The lock, with `holders` and `waiters` empty; `None` while no lock is recognised there.
+    /// The lock with empty `holders` and `waiters`. `None` if there is none at the path.
     pub lock: Option<Box<Lock>>,
-    /// Who holds, at most 1,000.
+    /// The first 1,000 holders.
     pub holders: Vec<Member>,
-    /// Who waits, at most 1,000.
+    /// The first 1,000 waiters.
     pub waiters: Vec<Member>,
-    /// How it was recognised, as a whole sentence.
+    /// How it was recognised, as a sentence.
     pub because: String,
-    /// What can be done about the first 20 who hold, by the path of their znodes.
-    pub ladders: Vec<Ladder>,
-    /// What lets it go on where it is stuck for a reason that is known, one znode after the other; empty where it is not.
-    pub cures: Vec<Rung>,
+    /// What can be done about the first 20 holders, sorted by path.
+    #[serde(rename = "ladders")]
+    pub remedies: Vec<HolderRemedies>,
+    /// What unblocks the lock if it is blocked for a known reason.
+    pub cures: Vec<Remedy>,
 }
 
-/// The queues that a filter lets through.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub struct QueueList {
-    /// The order of the rows.
-    pub sort: QueueSort,
-    /// How many the filter lets through, whatever the limit.
-    pub total: u32,
-    /// The first of them.
-    pub rows: Vec<Queue>,
-}
-
-/// One queue with a window of its items.
+/// One queue with a range of its items.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct QueueDetail {
-    /// The queue; `None` while no queue is recognised there.
+    /// The queue. `None` if there is none at the path.
     pub queue: Option<Box<Queue>>,
-    /// The place of the first item in `items`, from 0.
+    /// The index of the first item in `items`.
     pub start: u32,
-    /// The items of the window, in the order that consumers take them.
+    /// The items, in the order in which consumers take them.
     pub items: Vec<Item>,
-    /// How it was recognised, as a whole sentence.
+    /// How it was recognised, as a sentence.
     pub because: String,
 }
 
-/// A window of the children of a znode.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A range of the children of a znode.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ChildList {
-    /// The parent's stat; `None` while there is no such znode.
+    /// The stat of the parent. `None` if it does not exist.
     pub stat: Option<Stat>,
-    /// Whether the console may read the parent. When not, its children are unknown, not absent.
+    /// Whether the console may read the parent. If not, its children are unknown.
     pub readable: bool,
-    /// How many children the filter lets through.
+    /// The number of znodes below the parent.
+    pub descendants: u64,
+    /// The size of the parent's data and of everything below it.
+    pub subtree_bytes: u64,
+    /// The number of children that match the query.
     pub total: u32,
-    /// The place of the first child in `rows`, from 0.
+    /// The order of the rows.
+    pub sort: ChildSort,
+    /// The index of the first child in `rows`.
     pub start: u32,
-    /// The children of the window, by name.
+    /// The children.
     pub rows: Vec<Child>,
 }
 
-/// The sessions that a filter lets through.
+/// The sessions that match a query.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SessionList {
-    /// How many the filter lets through, whatever the limit.
+    /// The number of matching sessions, regardless of the limit.
     pub total: u32,
-    /// The first of them.
+    /// The first ones.
     pub rows: Vec<Session>,
-    /// What each server was asked and told; empty before any was asked.
-    pub sources: Vec<Source>,
+    /// How each server was asked for its sessions. Empty before any was asked.
+    pub sources: Vec<SessionSource>,
 }
 
-/// One session, with everything that ends with it.
+/// One session with everything that ends with it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct SessionDetail {
-    /// The session; `None` while it owns no ephemeral znode and no server knows it.
-    pub session: Option<Box<Session>>,
-    /// The contenders with which it holds, at most 200, each with its lock.
-    pub holds: Vec<Stand>,
-    /// The contenders with which it waits, at most 200, each with its lock.
-    pub waits: Vec<Stand>,
-    /// The ephemeral znodes that it owns, at most 200: all of them go when the session ends.
+pub struct SessionDetail<S = Option<Box<Session>>> {
+    /// The session. `None` if it owns no ephemeral znode and no server knows it.
+    pub session: S,
+    /// The first 200 contenders with which it holds locks.
+    pub holds: Vec<LockMembership>,
+    /// The first 200 contenders with which it waits.
+    pub waits: Vec<LockMembership>,
+    /// The first 200 ephemeral znodes that it owns.
     pub ephemerals: Vec<ZnodePath>,
-    /// What each server was asked and told.
-    pub sources: Vec<Source>,
+    /// How each server was asked for its sessions.
+    pub sources: Vec<SessionSource>,
 }
 
-/// A contender and the lock that it stands at.
+/// A contender with its lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stand {
+pub struct LockMembership {
     /// The lock.
     pub lock: ZnodePath,
-    /// What the lock is for.
+    /// The kind of the lock.
     pub kind: LockKind,
     /// The contender.
     pub member: Member,
-    /// How many wait at this lock.
+    /// The number of contenders that wait for the lock.
     pub blocked: u32,
 }
 
-/// Who waits for whom, over sessions and locks.
+/// Which sessions wait for each other.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WaitGraph {
-    /// The sessions that hold or wait where somebody waits, those that block the most first.
+    /// The sessions that hold contended locks or wait for them, those that block the most first.
     pub sessions: Vec<WaitNode>,
-    /// Which waits for which. A contender behind others has one edge, to the one before it.
+    /// A contender behind others has one edge, to its predecessor.
     pub edges: Vec<WaitEdge>,
-    /// The circles.
+    /// Sessions that wait for each other.
     pub deadlocks: Vec<Deadlock>,
-    /// How many sessions are not in the graph because it would be too large, at most [`WaitGraph::MAX_SESSIONS`] are.
+    /// The number of sessions beyond [`WaitGraph::MAX_SESSIONS`], which are left out.
     pub left_out: u32,
 }
 
 /// One session in the graph.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitNode {
-    /// Which.
+    /// The id of the session.
     pub session: SessionId,
-    /// What it calls itself, where a library writes that down.
+    /// The name under which it contends, if its library stores one.
     pub identity: Option<String>,
-    /// The address of the client, where a server told it.
+    /// The address of the client, if a server reported it.
     pub client: Option<String>,
-    /// The locks that it holds and others wait for.
+    /// The contended locks that it holds.
     pub holds: Vec<ZnodePath>,
-    /// The locks that it waits for.
+    /// The locks for which it waits.
     pub waits: Vec<ZnodePath>,
-    /// How many contenders wait for it, directly or through others, all the way down.
+    /// The number of contenders that wait for it, directly or through other sessions.
     pub behind: u32,
-    /// Whether it waits for nobody and others wait for it: the one to look at.
+    /// Whether it waits for nobody while others wait for it.
     pub root: bool,
-    /// Whether it is in a circle.
+    /// Whether it is part of a deadlock.
     pub deadlocked: bool,
 }
 
-/// One session waiting for another.
+/// One session that waits for another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitEdge {
-    /// Who waits.
+    /// The session that waits.
     pub waiter: SessionId,
-    /// For whom.
+    /// The session for which it waits.
     pub blocker: SessionId,
-    /// At which lock.
+    /// The lock.
     pub lock: ZnodePath,
-    /// Since when.
+    /// Since when it waits.
     pub since: crate::Timestamp,
-    /// Whether the blocker holds the lock; else it stands before the waiter in the line.
+    /// Whether the blocker holds the lock. If not, it waits before the waiter.
     pub held: bool,
-    /// Whether it is enough that one of several blockers goes (a semaphore).
+    /// Whether it is enough that any blocker releases, as in a semaphore.
     pub any: bool,
 }
 
 impl WaitGraph {
-    /// The most sessions in a graph.
+    /// The maximum number of sessions in a graph.
     pub const MAX_SESSIONS: usize = 400;
 }
 
-/// The findings that a filter lets through.
+/// The findings of one code, or all.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct FindingList {
-    /// How many there are, whatever the limit.
+    /// The number of findings of the code, regardless of the limit.
     pub total: u32,
-    /// How many there are of each code, whatever the filter.
+    /// The number of findings of each code.
     pub counts: Vec<FindingCount>,
     /// The worst first.
     pub rows: Vec<Finding>,
@@ -397,11 +422,11 @@ pub struct FindingList {
 /// The newest events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Journal {
-    /// At most so many events are kept here.
+    /// The maximum number of events that are kept here.
     pub limit: u32,
-    /// How many events the journal has forgotten since the server started.
+    /// The number of events that the journal has dropped since the server started.
     pub dropped: u64,
-    /// How many events there have been; the number of the newest.
+    /// The number of the newest event.
     pub newest: u64,
     /// The events, the oldest first.
     pub events: Vec<Event>,

@@ -1,21 +1,22 @@
-//! A znode as the tree shows it: one line among its siblings, or whole.
+//! Znodes as they are shown.
 
+use std::cmp::Ordering;
 use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{Recipe, SessionId, Stat, Timestamp, ZnodePath};
+use crate::{RecipeNames, SessionId, Stat, Timestamp, ZnodePath};
 
-/// Bytes of a znode. In JSON base64 (RFC 4648, with padding).
+/// The data of a znode. In JSON base64 (RFC 4648, with padding).
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Bytes(pub Vec<u8>);
 
-/// One child in a listing.
+/// One child in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Child {
-    /// Its name within the directory.
+    /// Its name.
     pub name: String,
     /// When it was created.
     pub created: Timestamp,
@@ -23,7 +24,7 @@ pub struct Child {
     pub modified: Timestamp,
     /// Its owner, if it is ephemeral.
     pub session: Option<SessionId>,
-    /// The transaction that created it, which tells it from a namesake that lived before.
+    /// The transaction that created it, which tells it from an earlier znode of the same name.
     pub czxid: crate::Zxid,
     /// Its data version.
     pub version: i32,
@@ -31,53 +32,131 @@ pub struct Child {
     pub data_length: i32,
     /// The number of its children.
     pub num_children: i32,
-    /// Whether the console may read it. When not, its data and children are unknown, not empty.
+    /// The number of znodes below it.
+    pub descendants: u64,
+    /// The size of its data and of everything below it.
+    pub subtree_bytes: u64,
+    /// The first [`Child::VALUE_BYTES`] bytes of its data. `None` if they were not requested.
+    pub value: Option<Bytes>,
+    /// Whether the console may read it. If not, its data and children are unknown.
     pub readable: bool,
-    /// The lock or queue recipe that this directory is, if one was recognised.
-    pub recipe: Option<Recipe>,
+    /// The recipe, if this directory is a lock or queue.
+    pub recipe: Option<RecipeNames>,
 }
 
-/// One znode, whole.
+/// How the children of a znode are sorted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChildSort {
+    /// By name.
+    #[default]
+    Name,
+    /// By the number at the end of the name. Names without a number are last.
+    Number,
+    /// The newest first.
+    Created,
+    /// The one whose data changed last first.
+    Changed,
+    /// The largest first, with everything below it.
+    Size,
+    /// The one with the most znodes below it first.
+    Descendants,
+}
+
+/// One znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Where it is.
+    /// Its path.
     pub path: ZnodePath,
-    /// Its stat, all eleven fields.
+    /// Its stat.
     pub stat: Stat,
-    /// Its data, from the beginning.
+    /// Its data, which may be truncated.
     pub data: Bytes,
-    /// Whether `data` is only the beginning of what there is.
+    /// Whether `data` is truncated.
     pub truncated: bool,
-    /// Its ACL; `None` where it was not asked for or may not be read.
+    /// Its ACL. `None` if it was not requested or may not be read.
     pub acl: Option<Vec<AclEntry>>,
     /// Whether the console may read it.
     pub readable: bool,
-    /// The recipe that this directory is, if one was recognised.
-    pub recipe: Option<Recipe>,
-    /// The lock or queue that this znode is a part of, if it is one.
+    /// The recipe, if this directory is a lock or queue.
+    pub recipe: Option<RecipeNames>,
+    /// The lock or queue to which it belongs.
     pub part_of: Option<PartOf>,
 }
 
-/// The lock or queue that a znode belongs to.
+/// The lock or queue to which a znode belongs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartOf {
-    /// Where the lock or queue is.
+    /// The path of the lock or queue.
     pub path: ZnodePath,
-    /// Whether it is a queue; else it is a lock.
+    /// Whether it is a queue.
     pub queue: bool,
-    /// What made it.
-    pub recipe: Recipe,
+    /// The recipe of the lock or queue.
+    pub recipe: RecipeNames,
 }
 
 /// One entry of an ACL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AclEntry {
-    /// `world`, `digest`, `sasl`, `x509`, `ip`, `auth` or a scheme of the server's own.
+    /// `world`, `digest`, `sasl`, `x509`, `ip`, `auth` or a custom scheme of the server.
     pub scheme: String,
-    /// Who, within the scheme.
+    /// The id within the scheme.
     pub id: String,
-    /// What they may do, as ZooKeeper's bits: 1 read, 2 write, 4 create, 8 delete, 16 admin.
+    /// A sum of ZooKeeper's bits: 1 read, 2 write, 4 create, 8 delete, 16 admin.
     pub permissions: u32,
+}
+
+impl AclEntry {
+    /// Removes the password hash of a `digest` entry, because it could be cracked offline.
+    pub fn remove_password_hash(&mut self) {
+        if let Some((user, _)) = self.id.split_once(':').filter(|_| self.scheme == "digest") {
+            self.id = format!("{user}:…");
+        }
+    }
+}
+
+impl Child {
+    /// The maximum length of `value`.
+    pub const VALUE_BYTES: usize = 200;
+
+    /// The order of two children. Never equal, because the name decides last.
+    pub fn order(&self, other: &Self, sort: ChildSort) -> Ordering {
+        let key = |child: &Self| {
+            sort.key(&child.name, child.created, child.modified, child.subtree_bytes, child.descendants)
+        };
+        (key(self), &self.name).cmp(&(key(other), &other.name))
+    }
+}
+
+impl ChildSort {
+    /// More children are always sorted by name.
+    pub const MAX_CHILDREN: u32 = 10_000;
+
+    /// What children are sorted by, in ascending order. Those with equal keys are sorted by name.
+    pub fn key(
+        self,
+        name: &str,
+        created: Timestamp,
+        modified: Timestamp,
+        subtree_bytes: u64,
+        descendants: u64,
+    ) -> i64 {
+        let largest_first = |number: u64| i64::try_from(number).map_or(i64::MIN, |number| -number);
+        match self {
+            Self::Name => 0,
+            Self::Number => trailing_number(name).unwrap_or(i64::MAX),
+            Self::Created => created.0.saturating_neg(),
+            Self::Changed => modified.0.saturating_neg(),
+            Self::Size => largest_first(subtree_bytes),
+            Self::Descendants => largest_first(descendants),
+        }
+    }
+}
+
+/// At most ten digits, because the number of a sequential znode may follow another digit.
+fn trailing_number(name: &str) -> Option<i64> {
+    let digits = name.bytes().rev().take(10).take_while(u8::is_ascii_digit).count();
+    name[name.len() - digits..].parse().ok()
 }
 
 impl Bytes {
@@ -111,5 +190,19 @@ impl<'de> Deserialize<'de> for Bytes {
         } else {
             Vec::<u8>::deserialize(deserializer).map(Self)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn number_at_the_end_of_a_name_is_parsed() {
+        assert_eq!(trailing_number("node10"), Some(10));
+        assert_eq!(trailing_number("lock-0000000007"), Some(7));
+        assert_eq!(trailing_number("session-720576348188183610000000001"), Some(1));
+        assert_eq!(trailing_number("büro"), None);
+        assert_eq!(trailing_number("3rd"), None);
     }
 }

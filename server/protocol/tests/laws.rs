@@ -1,13 +1,14 @@
-//! The laws of the wire: a delta leads from one content to the other, frames survive both codecs, and no bytes panic a reader.
+//! Properties of the protocol: deltas reproduce contents, frames survive both codecs, and no bytes panic a decoder.
 
 use proptest::prelude::*;
 use zooscope_protocol::codec::{Codec, Message};
-use zooscope_protocol::ladder::{Deed, Ladder, Rung};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
 use zooscope_protocol::view::{
     ChildList, Journal, LockDetail, LockList, QueueDetail, QueueList, SessionList,
 };
+use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::*;
 
 /// Few names, so that two contents share many rows.
@@ -30,7 +31,7 @@ fn stat() -> impl Strategy<Value = Stat> {
 prop_compose! {
     fn member()(
         path in path(),
-        mode in prop_oneof![Just(Mode::Exclusive), Just(Mode::Write), Just(Mode::Read), Just(Mode::Lease)],
+        mode in prop_oneof![Just(LockMode::Exclusive), Just(LockMode::Write), Just(LockMode::Read), Just(LockMode::Lease)],
         session in proptest::option::of(any::<i64>().prop_map(SessionId)),
         identity in proptest::option::of(".{0,4}"),
         sequence in proptest::option::of(any::<i32>()),
@@ -45,13 +46,12 @@ prop_compose! {
             mode,
             session,
             identity,
-            client: None,
             created,
             sequence,
             czxid: Zxid(czxid),
-            version: 0,
             waits_for,
             state: if waiting { MemberState::Waiting } else { MemberState::Holding },
+            ..Member::default()
         }
     }
 }
@@ -71,34 +71,32 @@ prop_compose! {
         Lock {
             path,
             kind,
-            recipe: Recipe(recipe),
+            recipe: RecipeNames(recipe),
             confidence: Confidence::Certain,
             capacity,
             held_by: u32::try_from(holders.len()).unwrap(),
             holders,
-            waiters: Vec::new(),
             blocked,
             behind: blocked,
-            hands_off: None,
             held_since,
             held_seen,
             waiting_since,
-            findings: Vec::new(),
+            ..Lock::default()
         }
     }
 }
 
 prop_compose! {
-    fn rung()(path in path(), offered in any::<bool>(), expires in proptest::option::of(time())) -> Rung {
+    fn remedy()(path in path(), offered in any::<bool>(), expires in proptest::option::of(time())) -> Remedy {
         let target = Target { path, czxid: Zxid(1), version: 0, session: Some(SessionId(7)) };
-        let rung = Rung::offered(Deed::Release, "because", Some(target));
-        if offered { rung } else { Rung { expires, ..Rung::refused(Deed::Stop, "not", RefusalCode::NotAllowed) } }
+        let remedy = Remedy::offered(RemedyKind::Release, "because", Some(target));
+        if offered { remedy } else { Remedy { expires, ..Remedy::refused(RemedyKind::Stop, "not", RefusalCode::NotAllowed) } }
     }
 }
 
 prop_compose! {
-    fn ladder()(path in path(), rungs in proptest::collection::vec(rung(), 0..3)) -> Ladder {
-        Ladder { path, rungs }
+    fn holder_remedies()(path in path(), remedies in proptest::collection::vec(remedy(), 0..3)) -> HolderRemedies {
+        HolderRemedies { path, remedies }
     }
 }
 
@@ -106,7 +104,7 @@ prop_compose! {
     fn session()(behind in 0..3_u32, waits in proptest::collection::vec(path(), 0..2), since in time(), client in proptest::option::of("[a-z]{1,3}")) -> Session {
         Session {
             session: SessionId(0),
-            peer: Peer { client, ..Peer::default() },
+            client_info: ClientInfo { client, ..ClientInfo::default() },
             identity: None,
             holds: Vec::new(),
             waits,
@@ -121,18 +119,12 @@ prop_compose! {
     fn queue()(path in path(), depth in 0..4_u32, oldest in proptest::option::of(time()), rate in proptest::option::of(0..3_u8)) -> Queue {
         Queue {
             path,
-            kind: QueueKind::Fifo,
-            recipe: Recipe::one("kazoo.Queue"),
-            confidence: Confidence::Certain,
+            recipe: RecipeNames::one("kazoo.Queue"),
             depth,
-            in_flight: None,
             oldest,
             in_rate: rate.map(f64::from),
-            out_rate: None,
-            consumers: None,
             trend: vec![depth],
-            hands_off: None,
-            findings: Vec::new(),
+            ..Queue::default()
         }
     }
 }
@@ -143,32 +135,28 @@ prop_compose! {
             name: path.name().to_owned(),
             path,
             rank,
-            sequence: None,
-            priority: None,
-            not_before: None,
             size,
-            created: Timestamp(0),
             taken_by: taken.map(SessionId),
-            owner: None,
             preview: Bytes(vec![7; size as usize]),
-            czxid: Zxid(1),
-            version: 0,
-            letter: None,
+            ..Item::default()
         }
     }
 }
 
 prop_compose! {
-    fn child()(name in name(), version in 0..3_i32, readable in any::<bool>()) -> Child {
+    fn child()(name in name(), version in 0..3_i32, size in 0..3_u64, readable in any::<bool>()) -> Child {
         Child {
             name,
-            created: Timestamp(0),
+            created: Timestamp(i64::from(version)),
             modified: Timestamp(0),
             session: None,
             czxid: Zxid(1),
             version,
             data_length: 0,
             num_children: 0,
+            descendants: size,
+            subtree_bytes: 2 - size,
+            value: (size > 0).then(Bytes::default),
             readable,
             recipe: None,
         }
@@ -208,12 +196,12 @@ fn content() -> impl Strategy<Value = Content> {
         proptest::option::of(lock().prop_map(Box::new)),
         members(),
         members(),
-        rows(ladder(), |ladder| ladder.path.to_string(), |a, b| a.path.cmp(&b.path)),
-        proptest::collection::vec(rung(), 0..2),
+        rows(holder_remedies(), |holder| holder.path.to_string(), |a, b| a.path.cmp(&b.path)),
+        proptest::collection::vec(remedy(), 0..2),
     )
         .prop_map(|(lock, holders, waiters, ladders, cures)| {
             let because = String::new();
-            Content::Lock(LockDetail { lock, holders, waiters, because, ladders, cures })
+            Content::Lock(LockDetail { lock, holders, waiters, because, remedies: ladders, cures })
         });
     let sorts = prop_oneof![Just(QueueSort::Oldest), Just(QueueSort::Depth), Just(QueueSort::Path)];
     let queues = sorts.prop_flat_map(|sort| {
@@ -224,12 +212,29 @@ fn content() -> impl Strategy<Value = Content> {
     let one_queue = (proptest::option::of(queue().prop_map(Box::new)), 0..2_u32, items).prop_map(
         |(queue, start, items)| Content::Queue(QueueDetail { queue, start, items, because: String::new() }),
     );
-    let children = rows(child(), |child| child.name.clone(), |a, b| a.name.cmp(&b.name));
-    let children = (proptest::option::of(stat()), any::<bool>(), 0..20_u32, 0..2_u32, children).prop_map(
-        |(stat, readable, total, start, rows)| {
-            Content::Children(ChildList { stat, readable, total, start, rows })
-        },
-    );
+    let sorts = prop_oneof![
+        Just(ChildSort::Name),
+        Just(ChildSort::Number),
+        Just(ChildSort::Created),
+        Just(ChildSort::Size),
+        Just(ChildSort::Descendants)
+    ];
+    let children = sorts.prop_flat_map(|sort| {
+        let rows = rows(child(), |child| child.name.clone(), move |a, b| a.order(b, sort));
+        (proptest::option::of(stat()), any::<bool>(), 0..20_u32, 0..2_u32, rows).prop_map(
+            move |(stat, readable, total, start, rows)| {
+                Content::Children(ChildList {
+                    stat,
+                    readable,
+                    total,
+                    sort,
+                    start,
+                    rows,
+                    ..ChildList::default()
+                })
+            },
+        )
+    });
     let sessions =
         (proptest::collection::btree_map(0..6_i64, session(), 0..5), 0..20_u32).prop_map(|(rows, total)| {
             let mut rows: Vec<Session> =
@@ -240,7 +245,7 @@ fn content() -> impl Strategy<Value = Content> {
     prop_oneof![locks, one, queues, one_queue, children, sessions, journal(), Just(Content::Node(None))]
 }
 
-/// A window of one endless journal, as every journal view is.
+/// A range of one long journal, like every view of it.
 fn journal() -> impl Strategy<Value = Content> {
     (0..30_u64, 1..12_u32).prop_map(|(newest, limit)| {
         let first = (newest + 1).saturating_sub(u64::from(limit)).max(1);
@@ -250,6 +255,7 @@ fn journal() -> impl Strategy<Value = Content> {
             kind: EventKind::Created,
             path: None,
             zxid: None,
+            previous_zxid: None,
             note: None,
         };
         Content::Journal(Journal { limit, dropped: 0, newest, events: (first..=newest).map(event).collect() })
@@ -260,7 +266,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_delta_leads_from_one_content_to_the_other(a in content(), b in content()) {
+    fn delta_turns_one_content_into_the_other(a in content(), b in content()) {
         let mut shown = a.clone();
         match Delta::between(&a, &b) {
             None => prop_assert_eq!(&a, &b),
@@ -272,7 +278,7 @@ proptest! {
     }
 
     #[test]
-    fn a_frame_survives_both_codecs(content in content(), id in any::<u32>(), revision in 0..(1_u64 << 53)) {
+    fn frames_survive_both_codecs(content in content(), id in any::<u32>(), revision in 0..(1_u64 << 53)) {
         let frame = ServerFrame::Snapshot { id: SubscriptionId(id), revision: RevisionId(revision), content };
         for codec in Codec::ALL {
             let message = codec.encode(&frame).unwrap();
@@ -281,7 +287,7 @@ proptest! {
     }
 
     #[test]
-    fn a_frame_around_what_was_written_before_is_the_frame(a in content(), b in content(), id in any::<u32>(), from in 0..(1_u64 << 53), to in 0..(1_u64 << 53)) {
+    fn frame_with_encoded_content_equals_encoded_frame(a in content(), b in content(), id in any::<u32>(), from in 0..(1_u64 << 53), to in 0..(1_u64 << 53)) {
         let (id, from, to) = (SubscriptionId(id), RevisionId(from), RevisionId(to));
         for codec in Codec::ALL {
             let written = codec.snapshot(id, to, &codec.encode(&b).unwrap());
@@ -294,14 +300,14 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_panic_a_reader(bytes in proptest::collection::vec(any::<u8>(), 0..200), text in ".{0,200}") {
+    fn no_bytes_panic_a_decoder(bytes in proptest::collection::vec(any::<u8>(), 0..200), text in ".{0,200}") {
         drop(Codec::Postcard.decode_client::<ClientFrame>(&Message::Binary(bytes.clone())));
         drop(Codec::Postcard.decode::<ServerFrame>(&Message::Binary(bytes)));
         drop(Codec::Json.decode_client::<ClientFrame>(&Message::Text(text)));
     }
 
     #[test]
-    fn a_path_is_what_it_was_parsed_from(text in "[/a.\u{0}-\u{7f}é]{0,12}") {
+    fn parsed_path_keeps_its_text(text in "[/a.\u{0}-\u{7f}é]{0,12}") {
         if let Ok(path) = ZnodePath::parse(&text) {
             prop_assert_eq!(path.as_str(), &text);
             prop_assert!(path.segments().all(|segment| !matches!(segment, "" | "." | "..")));
@@ -314,7 +320,7 @@ proptest! {
 }
 
 #[test]
-fn a_frame_that_is_too_long_is_refused_unread() {
+fn long_frame_is_refused() {
     let long = Message::Text(" ".repeat(Codec::MAX_CLIENT_BYTES + 1));
     let refused = Codec::Json.decode_client::<ClientFrame>(&long);
     assert!(matches!(refused, Err(codec::DecodeError::TooLong)), "{refused:?}");

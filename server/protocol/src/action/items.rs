@@ -1,4 +1,4 @@
-//! What is asked for about the items of queues.
+//! Actions on the items of queues.
 
 use std::fmt;
 
@@ -7,30 +7,30 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{Action, Target};
 use crate::{Bytes, Timestamp, ZnodePath};
 
-/// Give an item a new name, with the same data and ACL.
+/// Replace an item by a new one with the same data and ACL.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Requeue {
     /// The item.
     #[serde(flatten)]
     pub target: Target,
-    /// Where it goes.
-    #[serde(default, skip_serializing_if = "Place::is_tail")]
-    pub to: Place,
-    /// The priority that it gets, the smaller the sooner: 0 to 999 in kazoo's queues, any of 32 bits in Curator's
-    /// `DistributedPriorityQueue`. Without one it keeps its own.
+    /// The new position.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub to: QueueEnd,
+    /// The new priority: 0 to 999 in kazoo's queues, any 32-bit number in Curator's `DistributedPriorityQueue`. The lowest is
+    /// taken first. By default the item keeps its priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
-    /// The time before which no consumer takes it, in Curator's `DistributedDelayQueue`. Without one it keeps its own.
+    /// The new time before which no consumer takes it, in Curator's `DistributedDelayQueue`. By default the item keeps its time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Due>,
 }
 
-/// Which end of a queue.
+/// An end of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Place {
-    /// Behind all others of its priority or time.
+pub enum QueueEnd {
+    /// After all others with the same priority or time.
     #[default]
     Tail,
     /// Before all others.
@@ -40,75 +40,75 @@ pub enum Place {
 /// When an item may be taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Due {
-    /// At once, by the console's clock: the word `now`, which a plan replaces by the time at which it was made.
+    /// At once (`now`). A plan replaces it by the time at which it was created.
     Now,
     /// From this time on.
     At(Timestamp),
 }
 
-/// Give an item that a consumer has taken back to the queue.
+/// Return an item that a consumer has taken to the queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GiveBack {
-    /// The item; its mark is found beside it.
+    /// The item.
     #[serde(flatten)]
     pub target: Target,
-    /// Where it stands then.
-    #[serde(default, skip_serializing_if = "Return::is_same")]
-    pub to: Return,
-    /// Whether to do so though the session that has taken it may be alive: the item is then worked on twice.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// The new position.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub to: ReturnPosition,
+    /// Whether to return it even if the consumer may still run. The item may then be processed twice.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub force: bool,
 }
 
-/// Where an item that is given back stands.
+/// The position of a returned item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Return {
-    /// Where it stood.
+pub enum ReturnPosition {
+    /// Its old position.
     #[default]
     Same,
-    /// Behind the others.
+    /// After all others.
     Tail,
 }
 
-/// Set an item aside, where no consumer looks, with the reason of the execution and where it came from.
+/// Move an item to the dead letters, with its origin and the reason of the execution.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeadLetter {
     /// The item.
     #[serde(flatten)]
     pub target: Target,
-    /// The directory that it goes to. The console's configuration says which; without one it is the queue's path with
+    /// The directory of the dead letters. By default the one in the configuration, or else the path of the queue with
     /// `-dead-letter` at its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<ZnodePath>,
 }
 
-/// Put a new item into a queue, as its recipe writes it.
+/// Put a new item into a queue, in the format of its recipe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Put {
     /// The queue.
     pub queue: ZnodePath,
-    /// The item's data, at most [`Put::MAX_DATA`] bytes, without the framing of Curator's, which is put around it.
+    /// The data of the item, at most [`Put::MAX_DATA`] bytes, without Curator's framing.
     pub data: Bytes,
-    /// Its priority, where the queue has priorities; 100 in kazoo's and 0 in Curator's without one.
+    /// Its priority, if the queue has priorities. By default 100 in kazoo's queues and 0 in Curator's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
-    /// When it may be taken, where the queue delays; at once without one.
+    /// When it may be taken, in a delay queue. By default at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Due>,
-    /// Its id, where items have one.
+    /// Its id, if the queue has ids.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
 }
 
-/// Make the znodes again that an action deleted, from what was kept of them.
+/// Restore the znodes that an action deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Restore {
-    /// The action, by its entry in the audit log.
+    /// The entry of the action in the audit log.
     pub audit_id: String,
 }
 
@@ -116,43 +116,35 @@ pub struct Restore {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
-    /// At most [`Batch::MOST`], each about another znode.
+    /// At most [`Batch::MAX_ACTIONS`], each about another znode.
     pub actions: Vec<Action>,
 }
 
-/// To the tail, as it is.
+/// To the tail, without changes.
 impl From<Target> for Requeue {
     fn from(target: Target) -> Self {
-        Self { target, to: Place::Tail, priority: None, not_before: None }
+        Self { target, to: QueueEnd::Tail, priority: None, not_before: None }
     }
 }
 
-impl Place {
-    fn is_tail(&self) -> bool {
-        *self == Self::Tail
-    }
-}
-
-impl Return {
-    fn is_same(&self) -> bool {
-        *self == Self::Same
-    }
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Put {
-    /// The most data of an item that is put, in bytes.
+    /// The maximum size of the data in bytes.
     pub const MAX_DATA: usize = 32 * 1024;
-    /// The longest id, in bytes.
+    /// The maximum length of an id in bytes.
     pub const MAX_ID: usize = 128;
 }
 
 impl Batch {
-    /// The most actions in one transaction.
-    pub const MOST: usize = 50;
+    /// The maximum number of actions in one transaction.
+    pub const MAX_ACTIONS: usize = 50;
 }
 
 impl Due {
-    /// The time, if `Now` has been replaced.
+    /// The time. `None` for `Now`.
     pub fn time(self) -> Option<Timestamp> {
         match self {
             Self::Now => None,
@@ -191,14 +183,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_requeue_is_read_with_its_options_and_without() {
+    fn requeue_json_has_optional_fields() {
         let plain = r#"{"type":"requeue","path":"/q/item-0000000001","czxid":"7","version":0}"#;
         let Action::Requeue(requeue) = serde_json::from_str(plain).unwrap() else { panic!("a requeue") };
-        assert_eq!((requeue.to, requeue.priority, requeue.not_before), (Place::Tail, None, None));
+        assert_eq!((requeue.to, requeue.priority, requeue.not_before), (QueueEnd::Tail, None, None));
         let all = r#"{"type":"requeue","path":"/q/a","czxid":"7","version":0,"session":null,"to":"head","priority":-3,
             "not_before":"2026-01-31T12:00:00.000Z"}"#;
         let Action::Requeue(requeue) = serde_json::from_str(all).unwrap() else { panic!("a requeue") };
-        assert_eq!((requeue.to, requeue.priority), (Place::Head, Some(-3)));
+        assert_eq!((requeue.to, requeue.priority), (QueueEnd::Head, Some(-3)));
         assert_eq!(requeue.not_before.and_then(Due::time), Some(Timestamp(1_769_860_800_000)));
         let again = serde_json::to_string(&Action::Requeue(requeue.clone())).unwrap();
         assert_eq!(serde_json::from_str::<Action>(&again).unwrap(), Action::Requeue(requeue));
@@ -215,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_other_actions_on_items_are_read_as_they_are_written() {
+    fn item_action_json_matches_contract() {
         for text in [
             r#"{"type":"give_back","path":"/q/entries/a","czxid":"7","version":0,"session":null,"to":"tail","force":true}"#,
             r#"{"type":"dead_letter","path":"/q/a","czxid":"7","version":0,"session":null,"to":"/dead"}"#,

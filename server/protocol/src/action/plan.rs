@@ -1,63 +1,64 @@
-//! The plan that a person reads: what exactly will be done, and what must be true when it is.
+//! Plans: exactly what an action will do, and what must be true when it does.
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Action, RefusalCode, Target};
-use crate::visible::visible;
-use crate::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
+use super::{Action, CreateMode, RefusalCode, Target};
+use crate::escape::escape_invisible;
+use crate::{AclEntry, Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
-/// What will be done, with no choice left open. A pure function of a revision and an action.
+/// What an action will do. It depends only on the action and the state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// SHA-256 over the cluster, the action, the steps and the guards, in hexadecimal. What is only told (warnings,
-    /// effects) is not in it, so that a waiter more or less does not stop an operator.
+    /// SHA-256 of the cluster, the action, the steps and the guards, in hexadecimal. Warnings and effects are left out, so that
+    /// one more waiter does not invalidate the plan.
     pub digest: String,
-    /// What was asked for.
+    /// The requested action.
     pub action: Action,
-    /// The lock or queue that it is about; of several, the first.
+    /// The lock or queue that it is about, or the first of several.
     pub subject: ZnodePath,
-    /// The writes, in their order; those of one plan are done in one transaction, or none is.
+    /// The operations in their order. Those of one plan are executed in one transaction.
     pub steps: Vec<Step>,
-    /// What must be true when they are done, each checked again right before.
-    pub guards: Vec<Clause>,
-    /// What can go wrong or is not done.
-    pub warnings: Vec<Clause>,
+    /// What must be true. Each guard is checked again right before the execution.
+    pub guards: Vec<PlanMessage>,
+    /// What can go wrong.
+    pub warnings: Vec<PlanMessage>,
     /// What happens next.
-    pub effects: Vec<Clause>,
+    pub effects: Vec<PlanMessage>,
     /// What the operator types to confirm.
-    pub confirm: Confirm,
-    /// The znodes that must be there when it is done, as they are now; each is read again right before. The one that was
-    /// asked about is the first.
-    pub identities: Vec<Identity>,
-    /// What was asked for and is left alone, each with why; the rest is done.
+    pub confirm: Confirmation,
+    /// The znodes that must exist. Each is read again right before the execution. The requested one is the first.
+    pub identities: Vec<ExpectedZnode>,
+    /// What was requested but will not be done. The rest is done.
     #[serde(default)]
-    pub excluded: Vec<Excluded>,
+    pub excluded: Vec<ExcludedZnode>,
 }
 
-/// One znode that a plan leaves alone.
+/// A znode that is left out, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Excluded {
-    /// Which.
+pub struct ExcludedZnode {
+    /// Its path.
     pub path: ZnodePath,
-    /// Why, for programs.
+    /// The reason, for programs.
     pub code: RefusalCode,
-    /// Why, in whole sentences.
+    /// The reason, for people.
     pub detail: String,
 }
 
-/// One write, or one check in the same transaction.
+/// One operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum Step {
-    /// Write a parent's own data back to it, so that its version pins it: a parent that was deleted and made again in
-    /// between fails the check that follows. Done on its own, before the transaction.
+    /// Write the parent's own data back to it, before the transaction. The transaction then checks the new version, which fails
+    /// if the parent was deleted and recreated.
     Pin {
         /// The parent.
         path: ZnodePath,
-        /// Its czxid.
+        /// Its `czxid`.
         czxid: Zxid,
     },
-    /// Write the znode's own data back to it and compare the stat that comes back. Done on its own, before the transaction.
+    /// Write the znode's own data back to it, before the transaction, and compare the returned stat.
     Touch {
         /// The znode.
         path: ZnodePath,
@@ -66,75 +67,100 @@ pub enum Step {
     },
     /// Delete a znode.
     Delete {
-        /// Which.
+        /// The znode.
         path: ZnodePath,
         /// Its data version.
         version: i32,
     },
-    /// Write [`Step::REVOKE`] as the znode's data, which a program of Curator's may listen for.
-    Ask {
-        /// Which.
+    /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. Curator may listen for it.
+    #[serde(rename = "ask")]
+    RequestRelease {
+        /// The znode.
         path: ZnodePath,
         /// Its data version before.
         version: i32,
     },
-    /// Create a znode that holds a place for the length of the transaction, and delete it in the same transaction: it
-    /// fails if a consumer holds the item.
+    /// Create and delete the mark of a consumer in the transaction. That fails if a consumer has the item.
     TryLock {
-        /// The place.
+        /// The path of the mark.
         path: ZnodePath,
     },
-    /// Create a sequential znode with the data and the ACL of another, which the same transaction deletes.
+    /// Create a sequential znode with the data and the ACL of another one, and delete the other one.
     Move {
         /// The old znode.
         from: ZnodePath,
-        /// The path of the new one, to which ZooKeeper adds the number.
+        /// The path of the new one, to which ZooKeeper appends the number.
         prefix: ZnodePath,
     },
-    /// Create a znode of just this path with the data and the ACL of another, which the same transaction deletes.
+    /// Create a znode with the data and the ACL of another one, and delete the other one.
     Rename {
         /// The old znode.
         from: ZnodePath,
         /// The new one.
         path: ZnodePath,
     },
-    /// The transaction fails unless this is the data version.
+    /// Check the data version.
     Check {
         /// The znode.
         path: ZnodePath,
         /// Its data version.
         version: i32,
     },
-    /// Create a persistent directory without data, if it is not there.
-    Directory {
-        /// Which.
+    /// Create a persistent directory without data, if it does not exist.
+    #[serde(rename = "directory")]
+    CreateDirectory {
+        /// The directory.
         path: ZnodePath,
         /// The znode whose ACL it gets.
         acl_of: ZnodePath,
     },
-    /// Create the znode that keeps where an item came from, why it was set aside, by whom and when, with the item's ACL.
-    Origin {
+    /// Create the znode that stores the origin of a dead letter, with the item's ACL.
+    #[serde(rename = "origin")]
+    CreateOrigin {
         /// The new znode.
         path: ZnodePath,
         /// The item.
         of: ZnodePath,
-        /// Its queue.
+        /// The queue of the item.
         queue: ZnodePath,
-        /// The path of a new item like it, to which ZooKeeper adds the number.
+        /// The path of a new item like it, to which ZooKeeper appends the number.
         prefix: ZnodePath,
     },
-    /// Create a persistent sequential znode.
+    /// Create a znode.
     Create {
-        /// The path of the new one, to which ZooKeeper adds the number.
+        /// The path of the new one, to which ZooKeeper appends the number if it is sequential.
         prefix: ZnodePath,
         /// Its data.
         data: Bytes,
         /// The znode whose ACL it gets.
         acl_of: ZnodePath,
+        /// Its type.
+        #[serde(default = "CreateMode::sequential", skip_serializing_if = "CreateMode::is_sequential")]
+        mode: CreateMode,
     },
-    /// Create a persistent znode as it was when it was deleted, with its data and its ACL.
+    /// Replace the data of a znode.
+    SetData {
+        /// The znode.
+        path: ZnodePath,
+        /// Its data version before.
+        version: i32,
+        /// SHA-256 of the new data, in hexadecimal. The data is in the action, or in the audit log if it is restored.
+        sha256: String,
+        /// The size of the new data in bytes.
+        size: u32,
+    },
+    /// Replace the ACL of a znode. ZooKeeper has no transactions for this, so it is a request of its own.
+    SetAcl {
+        /// The znode.
+        path: ZnodePath,
+        /// The version of its ACL before.
+        acl_version: i32,
+        /// The new ACL.
+        acl: Vec<AclEntry>,
+    },
+    /// Restore a deleted znode, with its data and its ACL.
     Recreate {
-        /// Which.
+        /// The znode.
         path: ZnodePath,
         /// SHA-256 of its data, in hexadecimal.
         sha256: String,
@@ -145,26 +171,26 @@ pub enum Step {
 
 /// A sentence with a stable code.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Clause {
-    /// For programs.
+pub struct PlanMessage {
+    /// The code, for programs.
     pub code: String,
-    /// For people.
+    /// The sentence, for people.
     pub sentence: String,
 }
 
 /// What the operator types to confirm.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Confirm {
-    /// What is asked for, in words: `the name of the lock`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+pub struct Confirmation {
+    /// What to type, such as `the name of the lock`.
     pub what: String,
-    /// What must be typed, exactly but for the case of letters.
+    /// The expected text, ignoring case.
     pub expected: String,
 }
 
-/// A znode as it is now, beside what the operator saw.
+/// A znode that must exist.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Identity {
-    /// Where it is.
+pub struct ExpectedZnode {
+    /// Its path.
     pub path: ZnodePath,
     /// The transaction that created it.
     pub czxid: Zxid,
@@ -174,79 +200,92 @@ pub struct Identity {
     pub session: Option<SessionId>,
     /// When it was created.
     pub created: Timestamp,
-    /// What the library wrote as its data, decoded, cut after 200 characters.
+    /// Who owns it, from its data, at most 200 characters.
     pub identity: Option<String>,
 }
 
 impl Plan {
-    /// The code of the guard that the data is the same, whatever znode it is in.
-    pub const SAME_DATA: &'static str = "same_data";
+    /// The code of the guard for an item that may have another znode with the same data.
+    pub const SAME_DATA_GUARD: &'static str = "same_data";
+    /// The code of the warning for a znode of another system. The plan is refused unless a rule of the policy allows the action by name.
+    pub const HANDS_OFF_WARNING: &'static str = "hands_off";
 
-    /// The znodes that will be gone when it is done.
-    pub fn deleted(&self) -> impl Iterator<Item = &Identity> {
-        self.identities.iter().filter(|identity| self.steps.iter().any(|step| step.deletes(&identity.path)))
+    /// The znodes that will be deleted.
+    pub fn deleted_znodes(&self) -> impl Iterator<Item = &ExpectedZnode> {
+        let deleted: BTreeSet<&ZnodePath> = self.steps.iter().filter_map(Step::deletes).collect();
+        self.identities.iter().filter(move |identity| deleted.contains(&identity.path))
     }
 
-    /// Whether it is about an item by its data, which may have another znode now than the one that was asked about.
-    pub fn follows_data(&self) -> bool {
-        self.guards.iter().any(|guard| guard.code == Self::SAME_DATA)
+    /// Whether it is about an item that is recognised by its data and may have another znode.
+    pub fn follows_item_data(&self) -> bool {
+        self.guards.iter().any(|guard| guard.code == Self::SAME_DATA_GUARD)
     }
 
-    /// Whether the confirmation is typed even where no rule demands it. Requeueing one item loses nothing.
-    pub fn is_always_typed(&self) -> bool {
-        !matches!(self.action, Action::Requeue(_))
+    /// Removes the password hashes from new ACLs.
+    pub fn remove_password_hashes(&mut self) {
+        self.action.remove_password_hashes();
+        let written = self.steps.iter_mut().filter_map(|step| match step {
+            Step::SetAcl { acl, .. } => Some(acl),
+            _ => None,
+        });
+        written.flatten().for_each(AclEntry::remove_password_hash);
+    }
+
+    /// Whether a confirmation must be typed even if no rule requires it. These actions lose nothing.
+    pub fn always_needs_confirmation(&self) -> bool {
+        !matches!(self.action, Action::Requeue(_) | Action::Create(_) | Action::SetData(_))
     }
 }
 
 impl Step {
-    /// What is written as the data of a znode whose owner is asked to let go (Curator, `Revoker.attemptRevoke`).
-    pub const REVOKE: &'static str = "__REVOKE__";
+    /// The data with which a holder is asked to release (Curator, `Revoker.attemptRevoke`).
+    pub const REVOKE_MESSAGE: &'static str = "__REVOKE__";
 
-    /// The znode that it creates, but for a try-lock's, which is gone at once; of a numbered one what comes before the number.
+    /// The znode that it creates, without its number if it is sequential. A try-lock creates none that stays.
     pub fn creates(&self) -> Option<&ZnodePath> {
         match self {
             Self::Move { prefix: path, .. }
             | Self::Create { prefix: path, .. }
             | Self::Rename { path, .. }
-            | Self::Origin { path, .. }
+            | Self::CreateOrigin { path, .. }
             | Self::Recreate { path, .. } => Some(path),
             _ => None,
         }
     }
 
-    /// Whether it deletes this znode, which was there before.
-    pub fn deletes(&self, znode: &ZnodePath) -> bool {
+    /// The znode that it deletes.
+    pub fn deletes(&self) -> Option<&ZnodePath> {
         match self {
             Self::Delete { path, .. } | Self::Move { from: path, .. } | Self::Rename { from: path, .. } => {
-                path == znode
+                Some(path)
             }
-            _ => false,
+            _ => None,
         }
     }
 }
 
-impl Identity {
-    /// What the transaction must meet.
+impl ExpectedZnode {
+    /// The znode as a target.
     pub fn target(&self) -> Target {
         Target { path: self.path.clone(), czxid: self.czxid, version: self.version, session: self.session }
     }
 }
 
-impl Confirm {
-    /// Asks for a name. A character of it that cannot be seen is typed as it is shown, written out, so that a name that only looks
-    /// like another is not confirmed by the other.
-    pub fn name(what: &str, name: &str) -> Self {
-        Self { what: what.to_owned(), expected: visible(name) }
+impl Confirmation {
+    /// Asks for a name. Invisible characters must be typed as they are shown, in their escaped form, so that a similar name does
+    /// not confirm it.
+    pub fn by_name(what: &str, name: &str) -> Self {
+        Self { what: what.to_owned(), expected: escape_invisible(name) }
     }
 
-    /// Whether what was typed confirms.
+    /// Whether a typed text is the expected one.
     pub fn accepts(&self, typed: &str) -> bool {
         !self.expected.is_empty() && typed.trim().eq_ignore_ascii_case(&self.expected)
     }
 }
 
-impl Clause {
-    /// A clause.
+impl PlanMessage {
+    /// Creates a message.
     pub fn new(code: &str, sentence: impl Into<String>) -> Self {
         Self { code: code.to_owned(), sentence: sentence.into() }
     }

@@ -1,125 +1,134 @@
-//! Why something is not done.
+//! Why something was refused.
 
 use serde::{Deserialize, Serialize};
 
-/// Why an action is not done. Nothing was changed.
+/// Why an action was refused. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{detail}")]
 pub struct Refusal {
-    /// For programs.
+    /// The reason, for programs.
     pub code: RefusalCode,
-    /// For people: a sentence that says what to do.
+    /// The reason and what to do, for people.
     pub detail: String,
 }
 
-/// Why something is refused: the `code` of every problem and of every refused frame.
+/// The `code` of every problem and of every refused frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RefusalCode {
-    /// The request is not what the contract says: its detail says where.
+    /// The request is invalid. The detail says where.
     BadRequest,
     /// The body is not JSON of the expected shape.
     BadBody,
-    /// A path is not the path of a znode.
+    /// The path of a znode is invalid.
     BadPath,
-    /// A frame is not one of the stream's frames.
+    /// A frame of the stream is invalid.
     BadFrame,
     /// The body or frame is too long.
     TooLarge,
     /// The body is not `application/json`.
     BadMediaType,
-    /// The method is not one of this address.
+    /// The URL does not support the method.
     BadMethod,
     /// The request did not come from this site: `Host`, `Origin` or `X-Zooscope` is missing or wrong.
     ForeignRequest,
-    /// The request names a host that is none of this console's.
+    /// The request names a host that is not configured.
     ForeignHost,
-    /// Too much is asked for at once; in a moment it is answered.
+    /// There are too many requests. Try again in a moment.
     Busy,
-    /// Nobody knows who asks: sign in.
+    /// The user is not signed in.
     NotSignedIn,
     /// The name or the password is wrong.
     BadLogin,
-    /// The role or a rule of the configuration does not let this person do it there.
+    /// The role or a rule of the configuration does not allow it.
     Forbidden,
-    /// Who does this must have proved who they are a short while ago.
+    /// The user must enter the password again.
     StepUp,
-    /// A ticket is missing, or not of the form that is demanded.
+    /// A ticket is missing, or does not have the required form.
     NoTicket,
-    /// It waits for the approval of another person.
+    /// Another person must approve it.
     NeedsApproval,
     /// Another person rejected it.
     Rejected,
-    /// Somebody stopped all actions.
+    /// All actions are stopped.
     Frozen,
-    /// There is no such request for approval, or it is too old.
+    /// The request for approval does not exist or has expired.
     NoApproval,
-    /// There is no such address.
+    /// The URL does not exist.
     NotFound,
     /// No cluster has this name.
     UnknownCluster,
-    /// There is no such znode.
+    /// The znode does not exist.
     NoNode,
-    /// No lock was recognised there.
+    /// There is no known lock at the path.
     NoLock,
-    /// No queue was recognised there.
+    /// There is no known queue at the path.
     NoQueue,
-    /// The console may not read or write there.
+    /// The ACL does not allow the console to read or write.
     NoAuth,
-    /// The mirror is not live: what is shown may be old.
+    /// The mirror may be out of date.
     NotLive,
-    /// The server was started to act on nothing.
+    /// The server executes no actions.
     ReadOnly,
-    /// The znode is not the one that was seen: another czxid, owner or version.
+    /// The znode has changed: it has another czxid, owner or version.
     Changed,
     /// The znode does not hold the lock.
     NotHolder,
-    /// The znode is no item of a queue.
+    /// The znode is not an item of a queue.
     NotItem,
     /// A consumer has taken the item.
     Taken,
-    /// No consumer has taken the item, so there is nothing to give back.
+    /// No consumer has taken the item.
     NotTaken,
-    /// The session that has taken the item may be alive: it is given back only by force.
+    /// The consumer that has taken the item may still run. The item is returned only by force.
     OwnerAlive,
-    /// A znode of the name that is needed is there already.
+    /// A znode of the required name exists already.
     Exists,
-    /// Nothing was kept that could be made again.
+    /// Nothing was stored that could be restored.
     NothingKept,
-    /// The recipe does not allow it; the detail says why.
+    /// The recipe does not allow it. The detail says why.
     NotAllowed,
-    /// There is no plan with this digest, or it is older than its two minutes.
+    /// The plan does not exist or has expired after two minutes.
     UnknownPlan,
-    /// The plan is another one now; it comes with the answer.
+    /// The plan has changed. The new one is in the answer.
     PlanChanged,
-    /// What was typed is not what confirms it.
+    /// The typed confirmation is wrong.
     NotConfirmed,
     /// A reason is missing.
     NoReason,
-    /// The data is larger than one transaction may carry.
+    /// The data is too large for one transaction.
     DataTooLarge,
     /// Too many subscriptions or connections.
     TooMany,
-    /// It is being done: ask again with the same key for how it ended.
+    /// It is being executed. Repeat the request with the same key for the outcome.
     Running,
     /// ZooKeeper cannot be reached.
     Unreachable,
-    /// The audit log cannot be written, so nothing is done.
+    /// The audit log cannot be written, so nothing is executed.
     NoAudit,
-    /// The declared recipe cannot be looked for; the detail names the key that is wrong.
+    /// The declared recipe is invalid. The detail names the key.
     BadRecipe,
-    /// There is a declared recipe of this name.
+    /// A declared recipe of this name exists already.
     RecipeExists,
-    /// There is no declared recipe of this name.
+    /// No declared recipe has this name.
     NoRecipe,
-    /// Something in the server failed; its log says what.
+    /// The server failed. Its log says why.
     Internal,
-    /// ZooKeeper's watches show that the supposed holder waits itself, so the recipe was misread. Declare one for the path.
+    /// ZooKeeper's watches show that the supposed holder waits, so the recipe was misread. A recipe must be declared for the
+    /// path.
     HolderWaits,
+    /// The znode has children. The action `delete_tree` deletes them too.
+    NotEmpty,
+    /// The subtree is too large for one transaction. A bulk job can delete it.
+    UseBulk,
+    /// The znode already has this data, so nothing is written.
+    SameData,
+    /// Nothing was recorded at this time.
+    BeforeHistory,
 }
 
 impl Refusal {
-    /// A refusal.
+    /// Creates a refusal.
     pub fn new(code: RefusalCode, detail: impl Into<String>) -> Self {
         Self { code, detail: detail.into() }
     }

@@ -1,8 +1,8 @@
-//! How a text of strangers is shown to people: what cannot be seen, and what makes other text look different, is written out.
+//! Shows untrusted text: characters that are invisible or change how other text looks are escaped.
 
-/// Whether a character is written out: a control character, one that turns the direction of text, one without width, one
-/// that is drawn as nothing. Line ends and tabs are text.
-pub fn is_hidden(c: char) -> bool {
+/// Whether a character is escaped: control characters, and those that change the direction of text, have no width or are drawn as
+/// nothing. Line breaks and tabs are not.
+pub fn is_invisible(c: char) -> bool {
     match c {
         '\n' | '\r' | '\t' => false,
         c if c.is_control() => true,
@@ -28,11 +28,11 @@ pub fn is_hidden(c: char) -> bool {
     }
 }
 
-/// The text with every character that is hidden as `\u{202e}`.
-pub fn visible(text: &str) -> String {
+/// The text with every invisible character escaped, for example as `\u{202e}`.
+pub fn escape_invisible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
-        if is_hidden(c) {
+        if is_invisible(c) {
             shown.extend(c.escape_unicode());
         } else {
             shown.push(c);
@@ -46,11 +46,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_hides_in_a_name() {
-        assert_eq!(visible("a\u{202e}b\u{1b}c\n"), "a\\u{202e}b\\u{1b}c\n");
-        assert_eq!(visible("pay\u{200b}ments"), "pay\\u{200b}ments");
-        assert_eq!(visible("b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}"), "b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}");
-        let twice = visible(&visible("a\u{feff}\u{7f}"));
-        assert_eq!(twice, visible("a\u{feff}\u{7f}"), "what is written out stays");
+    fn invisible_characters_are_escaped() {
+        assert_eq!(escape_invisible("a\u{202e}b\u{1b}c\n"), "a\\u{202e}b\\u{1b}c\n");
+        assert_eq!(escape_invisible("pay\u{200b}ments"), "pay\\u{200b}ments");
+        assert_eq!(
+            escape_invisible("b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}"),
+            "b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}"
+        );
+        let twice = escape_invisible(&escape_invisible("a\u{feff}\u{7f}"));
+        assert_eq!(twice, escape_invisible("a\u{feff}\u{7f}"), "what is written out stays");
     }
 }

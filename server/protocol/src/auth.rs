@@ -1,79 +1,79 @@
-//! Who may do what: the roles, and how a person or program came to be known.
+//! Roles, and how users are authenticated.
 
 use serde::{Deserialize, Serialize};
 
-/// What somebody may do at most. Each role may do what the one before it may.
+/// The permissions of a user. Each role includes the previous one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Look.
+    /// May look at everything.
     #[default]
     Viewer,
-    /// Free locks and move items.
+    /// May also release locks and move items.
     Operator,
-    /// Delete and change as well.
+    /// May also delete and change.
     Admin,
 }
 
-/// How somebody came to be known.
+/// How users are authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Mode {
-    /// Not at all: whoever reaches loopback is let in.
+pub enum AuthMode {
+    /// Not at all. The console then listens on loopback only.
     #[default]
     None,
-    /// By a password of the console's own.
+    /// With a password in the console's configuration.
     Static,
-    /// By a reverse proxy that is trusted.
+    /// By a trusted reverse proxy.
     Proxy,
     /// By an OpenID provider.
     Oidc,
-    /// By a bearer token.
+    /// With a bearer token.
     Token,
 }
 
-/// Why an OpenID provider's way led to nobody: `?why=` of the sign-in page, to which the browser is led back.
+/// Why signing in with an OpenID provider failed: `?why=` of the sign-in page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum NotIn {
-    /// The provider does not answer as it must.
+pub enum SignInError {
+    /// The provider does not answer correctly.
     Unreachable,
-    /// Too many sign in at once.
+    /// Too many users sign in at once.
     Busy,
-    /// The answer belongs to nothing that this browser began.
-    Foreign,
-    /// The provider does not vouch for them.
+    /// This browser did not start the attempt.
+    UnknownAttempt,
+    /// The provider refused the user.
     Refused,
-    /// They are known and have no role here.
+    /// The user has no role here.
     NoRole,
-    /// Their session ended before they proved again who they are.
+    /// The session ended before the user signed in again.
     Ended,
 }
 
-impl NotIn {
+impl SignInError {
     /// All of them.
     pub const ALL: [Self; 6] =
-        [Self::Unreachable, Self::Busy, Self::Foreign, Self::Refused, Self::NoRole, Self::Ended];
+        [Self::Unreachable, Self::Busy, Self::UnknownAttempt, Self::Refused, Self::NoRole, Self::Ended];
 
-    /// Its word in the address.
+    /// Its name in the URL.
     pub fn name(self) -> &'static str {
         match self {
             Self::Unreachable => "unreachable",
             Self::Busy => "busy",
-            Self::Foreign => "foreign",
+            Self::UnknownAttempt => "foreign",
             Self::Refused => "refused",
             Self::NoRole => "no_role",
             Self::Ended => "ended",
         }
     }
 
-    /// The one of this word; `None` for every other word.
-    pub fn of(name: &str) -> Option<Self> {
+    /// The error with this name in the URL.
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|why| why.name() == name)
     }
 }
 
 impl Role {
-    /// All, from the least to the most.
+    /// All roles, the least powerful first.
     pub const ALL: [Self; 3] = [Self::Viewer, Self::Operator, Self::Admin];
 
     /// Its name in JSON and in the configuration.
@@ -92,22 +92,10 @@ impl std::fmt::Display for Role {
     }
 }
 
-impl Mode {
-    /// Its name in JSON and in the configuration.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::Static => "static",
-            Self::Proxy => "proxy",
-            Self::Oidc => "oidc",
-            Self::Token => "token",
-        }
-    }
-}
-
-impl std::fmt::Display for Mode {
+/// Its name in JSON and in the configuration.
+impl std::fmt::Display for AuthMode {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(self.name())
+        self.serialize(formatter)
     }
 }
 
@@ -121,7 +109,7 @@ mod tests {
         for role in Role::ALL {
             assert_eq!(serde_json::to_string(&role).unwrap(), format!("\"{role}\""));
         }
-        for mode in [Mode::None, Mode::Static, Mode::Proxy, Mode::Oidc, Mode::Token] {
+        for mode in [AuthMode::None, AuthMode::Static, AuthMode::Proxy, AuthMode::Oidc, AuthMode::Token] {
             assert_eq!(serde_json::to_string(&mode).unwrap(), format!("\"{mode}\""));
         }
     }

@@ -1,11 +1,11 @@
-//! The small stamps that ZooKeeper and Zooscope put on things. Each is one number with one way to be written.
+//! Ids and times.
 
 use std::fmt;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A ZooKeeper transaction id. In JSON a decimal string, for it does not fit a JavaScript number.
+/// A ZooKeeper transaction id. In JSON a decimal string, because it does not fit into a JavaScript number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Zxid(pub i64);
 
@@ -13,37 +13,32 @@ pub struct Zxid(pub i64);
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SessionId(pub i64);
 
-/// A moment, in milliseconds since the Unix epoch. In JSON RFC 3339 with milliseconds, in UTC.
+/// A time in milliseconds since 1970. In JSON RFC 3339 with milliseconds, in UTC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Timestamp(pub i64);
 
-/// The number of a revision of a cluster's mirror. It grows by at least one with each published change and starts anew
-/// with the server's process.
+/// The number of a revision of a cluster's mirror. It grows with each published change, and starts again with the server's
+/// process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RevisionId(pub u64);
 
 impl SessionId {
-    /// The session of an `ephemeralOwner`; `None` for 0, which is what a persistent, container or TTL znode has.
-    pub fn owner(ephemeral_owner: i64) -> Option<Self> {
+    /// The session of an `ephemeralOwner`. `None` for 0: the znode is persistent, a container or has a TTL.
+    pub fn from_ephemeral_owner(ephemeral_owner: i64) -> Option<Self> {
         (ephemeral_owner != 0).then_some(Self(ephemeral_owner))
     }
 
-    /// The last eight hexadecimal digits: what a person types to confirm that this is the session meant.
+    /// The last eight hexadecimal digits, which a user types to confirm an action on a session.
     pub fn last8(self) -> String {
         format!("{:08x}", self.0 as u32)
     }
 }
 
 impl Timestamp {
-    /// The milliseconds from `self` to `later`, 0 when `later` is not later (clocks of two machines differ).
+    /// The milliseconds until `later`. 0 if it is earlier, because the clocks of two machines differ.
     pub fn millis_until(self, later: Self) -> u64 {
         u64::try_from(later.0.saturating_sub(self.0)).unwrap_or(0)
-    }
-
-    fn system_time(self) -> Option<SystemTime> {
-        let span = Duration::from_millis(self.0.unsigned_abs());
-        if self.0 >= 0 { UNIX_EPOCH.checked_add(span) } else { UNIX_EPOCH.checked_sub(span) }
     }
 }
 
@@ -66,20 +61,19 @@ impl fmt::Debug for SessionId {
 }
 
 impl fmt::Display for Timestamp {
-    /// RFC 3339 in UTC; in the alternate form (`{:#}`) as it stands in a sentence: `2026-01-31 12:00:00 UTC`. Years outside 1970 to
-    /// 9999, which no clock in order shows, are written as milliseconds.
+    /// RFC 3339 in UTC. The alternate form (`{:#}`) is for sentences: `2026-01-31 12:00:00 UTC`. Years outside 1970 to 9999 are
+    /// written as milliseconds.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const YEAR_10000: i64 = 253_402_300_800_000;
-        match self.system_time() {
-            Some(time) if (0..YEAR_10000).contains(&self.0) && f.alternate() => {
-                let stamp = humantime::format_rfc3339_seconds(time).to_string();
-                f.write_str(&stamp.replace('T', " ").replace('Z', " UTC"))
-            }
-            Some(time) if (0..YEAR_10000).contains(&self.0) => {
-                fmt::Display::fmt(&humantime::format_rfc3339_millis(time), f)
-            }
-            _ => write!(f, "{}ms", self.0),
+        if !(0..YEAR_10000).contains(&self.0) {
+            return write!(f, "{}ms", self.0);
         }
+        let time = UNIX_EPOCH + Duration::from_millis(self.0.unsigned_abs());
+        if !f.alternate() {
+            return fmt::Display::fmt(&humantime::format_rfc3339_millis(time), f);
+        }
+        let stamp = humantime::format_rfc3339_seconds(time).to_string();
+        f.write_str(&stamp.replace('T', " ").replace('Z', " UTC"))
     }
 }
 
@@ -89,9 +83,9 @@ impl fmt::Display for RevisionId {
     }
 }
 
-/// Why a text is not the stamp that it should be.
+/// Why a text could not be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum StampError {
+pub enum ParseIdError {
     /// Not a decimal transaction id.
     #[error("a zxid is a decimal number of 64 bits")]
     Zxid,
@@ -104,39 +98,39 @@ pub enum StampError {
 }
 
 impl std::str::FromStr for Zxid {
-    type Err = StampError;
+    type Err = ParseIdError;
 
-    fn from_str(text: &str) -> Result<Self, StampError> {
-        text.parse().map(Self).map_err(|_| StampError::Zxid)
+    fn from_str(text: &str) -> Result<Self, ParseIdError> {
+        text.parse().map(Self).map_err(|_| ParseIdError::Zxid)
     }
 }
 
 impl std::str::FromStr for SessionId {
-    type Err = StampError;
+    type Err = ParseIdError;
 
-    fn from_str(text: &str) -> Result<Self, StampError> {
-        let digits = text.strip_prefix("0x").ok_or(StampError::SessionId)?;
+    fn from_str(text: &str) -> Result<Self, ParseIdError> {
+        let digits = text.strip_prefix("0x").ok_or(ParseIdError::SessionId)?;
         if digits.is_empty() || digits.len() > 16 || digits.starts_with('+') {
-            return Err(StampError::SessionId);
+            return Err(ParseIdError::SessionId);
         }
-        u64::from_str_radix(digits, 16).map(|id| Self(id as i64)).map_err(|_| StampError::SessionId)
+        u64::from_str_radix(digits, 16).map(|id| Self(id as i64)).map_err(|_| ParseIdError::SessionId)
     }
 }
 
 impl std::str::FromStr for Timestamp {
-    type Err = StampError;
+    type Err = ParseIdError;
 
-    fn from_str(text: &str) -> Result<Self, StampError> {
+    fn from_str(text: &str) -> Result<Self, ParseIdError> {
         if let Some(millis) = text.strip_suffix("ms").and_then(|digits| digits.parse().ok()) {
             return Ok(Self(millis));
         }
-        let time = humantime::parse_rfc3339(text).map_err(|_| StampError::Timestamp)?;
-        let since = time.duration_since(UNIX_EPOCH).map_err(|_| StampError::Timestamp)?;
-        i64::try_from(since.as_millis()).map(Self).map_err(|_| StampError::Timestamp)
+        let time = humantime::parse_rfc3339(text).map_err(|_| ParseIdError::Timestamp)?;
+        let since = time.duration_since(UNIX_EPOCH).map_err(|_| ParseIdError::Timestamp)?;
+        i64::try_from(since.as_millis()).map(Self).map_err(|_| ParseIdError::Timestamp)
     }
 }
 
-/// A stamp is a text where people read (JSON) and a number where programs do (postcard).
+/// Text in JSON, a number in postcard.
 macro_rules! text_or_number {
     ($stamp:ty) => {
         impl Serialize for $stamp {
@@ -170,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stamps_are_written_as_the_contract_says() {
+    fn ids_and_times_have_documented_json() {
         assert_eq!(serde_json::to_string(&Zxid(5_000_000_000)).unwrap(), r#""5000000000""#);
         assert_eq!(
             serde_json::to_string(&SessionId(0x0100_0009_7ebb_0147)).unwrap(),
@@ -183,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn stamps_read_what_they_write() {
+    fn ids_and_times_survive_json_and_postcard() {
         for stamp in [0, 1, 1_795_472_389_081, -5, i64::MAX, i64::MIN] {
             let text = serde_json::to_string(&Timestamp(stamp)).unwrap();
             assert_eq!(serde_json::from_str::<Timestamp>(&text).unwrap(), Timestamp(stamp), "{text}");

@@ -1,0 +1,209 @@
+//! What the console has recorded: who held and awaited each lock, and the incidents.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Event, FindingSubject, LockMode, SessionId, Severity, Timestamp, ZnodePath};
+
+/// Answer to `GET /clusters/C/history`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct RecordedPeriod {
+    /// The oldest moment that can be opened. `None` before anything was recorded.
+    pub since: Option<Timestamp>,
+    /// The size of the recording on disk.
+    pub bytes: u64,
+    /// The number of revisions that were not recorded, because the disk was too slow.
+    pub dropped: u64,
+    /// When the console recorded nothing, the oldest first.
+    pub gaps: Vec<RecordingGap>,
+}
+
+/// A time without a recording.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordingGap {
+    /// Its start: when ZooKeeper last answered.
+    pub since: Timestamp,
+    /// Its end. `None` if it continues.
+    pub until: Option<Timestamp>,
+    /// Why, as a sentence for people.
+    pub cause: String,
+}
+
+/// Answer to `GET /clusters/C/history/step?at=&to=next&path=`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct HistoryStep {
+    /// The time of the next or previous change. `None` if there is no other change.
+    pub at: Option<Timestamp>,
+}
+
+/// Answer to `GET /clusters/C/history/lock?path=&from=&to=&limit=`: who held and awaited a lock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockTimeline {
+    /// The lock.
+    pub path: ZnodePath,
+    /// The start of the range.
+    pub from: Timestamp,
+    /// Its end.
+    pub to: Timestamp,
+    /// The contenders that were present in the range, in the order in which they joined.
+    pub contenders: Vec<RecordedContender>,
+    /// The number of contenders beyond the limit. The shortest are left out.
+    pub left_out: u32,
+    /// The gaps in the range.
+    pub gaps: Vec<RecordingGap>,
+    /// Durations in the range.
+    pub durations: LockDurations,
+    /// The duration from which a wait is a problem, from the configuration.
+    #[serde(default)]
+    pub long_wait_ms: Option<u64>,
+}
+
+/// A contender of a lock, from its arrival to its end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedContender {
+    /// The name of its znode.
+    pub name: String,
+    /// How it held the lock.
+    pub mode: LockMode,
+    /// The session that owned it.
+    pub session: Option<SessionId>,
+    /// Who it was, from the data that its library writes.
+    pub identity: Option<String>,
+    /// The address of the client, if a server reported it.
+    pub client: Option<String>,
+    /// When it joined.
+    pub joined: Timestamp,
+    /// When it acquired the lock. `None` if it never did.
+    pub acquired: Option<Timestamp>,
+    /// When it ended. `None` if it is still there.
+    pub ended: Option<Timestamp>,
+    /// Why it ended, if it is known.
+    pub end: Option<ContenderEnd>,
+    /// Whether the console saw its arrival and, if it acquired the lock, the acquisition. Otherwise the times are those at which
+    /// the console found it.
+    pub observed: bool,
+}
+
+/// Why a contender of a lock ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ContenderEnd {
+    /// It released the lock or stopped waiting.
+    Released,
+    /// Its session ended.
+    SessionEnded,
+    /// A user of this console removed it.
+    ConsoleAction,
+}
+
+/// How long a lock was held and awaited.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct LockDurations {
+    /// The number of acquisitions.
+    pub acquisitions: u64,
+    /// From acquisition to end.
+    pub held: Option<Percentiles>,
+    /// From arrival to acquisition.
+    pub waited: Option<Percentiles>,
+    /// From the end of a holder to the next acquisition, while others waited.
+    pub hand_over: Option<Percentiles>,
+}
+
+/// Percentiles of durations, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Percentiles {
+    /// The median.
+    pub p50_ms: u64,
+    /// 95 % are at most this long.
+    pub p95_ms: u64,
+    /// 99 % are at most this long.
+    pub p99_ms: u64,
+    /// The longest.
+    pub max_ms: u64,
+}
+
+/// What the rows of a [`ContentionMap`] are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ContentionBy {
+    /// Locks.
+    #[default]
+    Lock,
+    /// Addresses of clients.
+    Client,
+    /// Sessions.
+    Session,
+}
+
+/// Answer to `GET /clusters/C/history/contention?from=&to=&by=&limit=`: how long clients were blocked, by time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContentionMap {
+    /// The start of the first column.
+    pub from: Timestamp,
+    /// The end of the last column.
+    pub to: Timestamp,
+    /// The width of a column.
+    pub column_ms: u64,
+    /// The sum of all waits in each column, in milliseconds, also of rows that are left out.
+    pub total: Vec<u64>,
+    /// The rows with the most blocked time, the highest first.
+    pub rows: Vec<ContentionRow>,
+    /// The number of rows beyond the limit.
+    pub left_out: u32,
+    /// The gaps in the range.
+    pub gaps: Vec<RecordingGap>,
+}
+
+/// One lock, client or session of a [`ContentionMap`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContentionRow {
+    /// The path of the lock, the address of the client, or the id of the session.
+    pub name: String,
+    /// The sum of all waits in the range.
+    pub blocked_ms: u64,
+    /// The sum of all waits in each column.
+    pub columns: Vec<u64>,
+}
+
+/// A finding that lasted longer than its threshold. `GET /clusters/C/incidents?open=&path=&before=&limit=` lists the newest first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Incident {
+    /// Its number in the cluster.
+    pub id: u64,
+    /// The code of the finding.
+    pub code: String,
+    /// The highest severity that it reached.
+    pub severity: Severity,
+    /// What it is about.
+    pub about: FindingSubject,
+    /// What was wrong, and the evidence.
+    pub sentence: String,
+    /// When the finding began.
+    pub since: Timestamp,
+    /// When it ended. `None` if it is open.
+    pub until: Option<Timestamp>,
+    /// The affected sessions, at most 100.
+    pub sessions: Vec<SessionId>,
+    /// What users of the console did about it, the oldest first.
+    pub actions: Vec<Event>,
+    /// Until when it causes no alert.
+    pub muted_until: Option<Timestamp>,
+}
+
+/// A page of incidents.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct IncidentPage {
+    /// The number of open incidents.
+    pub open: u32,
+    /// The incidents.
+    pub items: Vec<Incident>,
+    /// `before` of the next page.
+    pub next: Option<u64>,
+}
+
+/// Body of `POST /clusters/C/incidents/ID/mute`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MuteRequest {
+    /// For how many minutes, at most 10,080 (a week). 0 ends the mute.
+    pub minutes: u32,
+}

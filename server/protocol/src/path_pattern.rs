@@ -1,0 +1,280 @@
+//! Patterns of znode paths: `*` stands for one segment or a part of one, `**` for any number of segments, also none.
+//!
+//! A path is matched segment by segment. The positions in the pattern that it may have reached are the bits of one number, so
+//! the cost is the depth of the path whatever the stars, and a walk over a tree knows which subtrees it can skip.
+
+use std::fmt;
+
+use crate::{DeadLetterOrigin, PathError, ZnodePath};
+
+/// A pattern of paths, for example `/app/*/locks/**`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct PathPattern {
+    text: ZnodePath,
+    segments: Vec<Segment>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum Segment {
+    /// `**`.
+    Any,
+    /// One segment, see [`glob_matches`].
+    One(String),
+}
+
+/// How far the segments of a path match a pattern.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PatternProgress(u128);
+
+/// Why a text is not a pattern.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum PathPatternError {
+    /// Without its stars it would not be a path.
+    #[error("{0}; write a path from the root, for example `/app/locks/*`")]
+    Path(#[from] PathError),
+    /// `**` next to another character.
+    #[error("`**` stands for whole segments; write it alone between slashes, or write a single `*`")]
+    Stars,
+    /// More segments than [`PathPattern::MAX_SEGMENTS`].
+    #[error("a pattern has at most {} segments", PathPattern::MAX_SEGMENTS)]
+    TooLong,
+}
+
+impl PathPattern {
+    /// The maximum number of segments.
+    pub const MAX_SEGMENTS: usize = 100;
+
+    /// Parses a pattern.
+    pub fn parse(text: &str) -> Result<Self, PathPatternError> {
+        // A star is a valid character of a path.
+        let text = ZnodePath::parse(text)?;
+        let segment = |text: &str| match text {
+            "**" => Ok(Segment::Any),
+            text if text.contains("**") => Err(PathPatternError::Stars),
+            text => Ok(Segment::One(text.to_owned())),
+        };
+        let segments = text.segments().map(segment).collect::<Result<Vec<_>, _>>()?;
+        if segments.len() > Self::MAX_SEGMENTS {
+            return Err(PathPatternError::TooLong);
+        }
+        Ok(Self { text, segments })
+    }
+
+    /// Parses a filter as users type it: a path without a star also stands for everything below it.
+    pub fn parse_filter(text: &str) -> Result<Self, PathPatternError> {
+        let text = text.trim_end_matches('/');
+        let descendants = if text.contains('*') { "" } else { "/**" };
+        Self::parse(&format!("{text}{descendants}"))
+    }
+
+    /// Whether a path matches.
+    pub fn matches(&self, path: &ZnodePath) -> bool {
+        self.accepts(path.segments().fold(self.start(), |progress, name| self.step(progress, name)))
+    }
+
+    /// Whether a path matches or belongs to the dead letters of a path that does: `/a/q/*` covers `/a/q-dead-letter/x`.
+    pub fn covers(&self, path: &ZnodePath) -> bool {
+        self.accepts(path.segments().fold(self.start(), |progress, name| self.covering_step(progress, name)))
+    }
+
+    /// Whether the pattern covers a path or one above it.
+    pub fn covers_tree_of(&self, path: &ZnodePath) -> bool {
+        let mut progress = self.start();
+        self.accepts(progress)
+            || path.segments().any(|name| {
+                progress = self.covering_step(progress, name);
+                self.accepts(progress)
+            })
+    }
+
+    /// The progress of the root.
+    pub fn start(&self) -> PatternProgress {
+        self.skip_any(1)
+    }
+
+    /// The progress after one more segment.
+    pub fn step(&self, progress: PatternProgress, name: &str) -> PatternProgress {
+        self.step_if(progress, |glob| glob_matches(glob, name))
+    }
+
+    /// Like [`Self::step`] for [`Self::covers`]: a queue and its dead letters make the same progress.
+    pub fn covering_step(&self, progress: PatternProgress, name: &str) -> PatternProgress {
+        let queues = || {
+            std::iter::successors(Some(name), |name: &&str| {
+                name.strip_suffix(DeadLetterOrigin::DIRECTORY_SUFFIX)
+            })
+        };
+        self.step_if(progress, |glob| queues().any(|name| glob_matches(glob, name)))
+    }
+
+    /// Whether the path that made this progress matches.
+    pub fn accepts(&self, progress: PatternProgress) -> bool {
+        progress.0 & (1 << self.segments.len()) != 0
+    }
+
+    /// The number of bytes that are not stars: the larger, the more specific is the pattern.
+    pub fn literal_length(&self) -> usize {
+        self.text.segments().map(|segment| segment.replace('*', "").len()).sum()
+    }
+
+    /// The path before the first segment with a star. All paths that match are at or below it.
+    pub fn literal_prefix(&self) -> ZnodePath {
+        let literal = self.text.segments().take_while(|segment| !segment.contains('*'));
+        literal.fold(ZnodePath::root(), |path, name| path.child(name).unwrap_or(path))
+    }
+
+    fn step_if(&self, progress: PatternProgress, matches: impl Fn(&str) -> bool) -> PatternProgress {
+        if progress.is_dead_end() {
+            return progress;
+        }
+        let next = self.segments.iter().enumerate().fold(0, |next, (at, segment)| {
+            let here = progress.0 & (1 << at);
+            match segment {
+                _ if here == 0 => next,
+                Segment::Any => next | here,
+                Segment::One(glob) if matches(glob) => next | here << 1,
+                Segment::One(_) => next,
+            }
+        });
+        self.skip_any(next)
+    }
+
+    /// `**` also stands for no segment.
+    fn skip_any(&self, positions: u128) -> PatternProgress {
+        PatternProgress(self.segments.iter().enumerate().fold(positions, |positions, (at, segment)| {
+            let here = positions & (1 << at);
+            if *segment == Segment::Any { positions | here << 1 } else { positions }
+        }))
+    }
+}
+
+impl PatternProgress {
+    /// Whether neither this path nor any below it can match.
+    pub fn is_dead_end(self) -> bool {
+        self.0 == 0
+    }
+}
+
+impl fmt::Display for PathPattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.text, f)
+    }
+}
+
+/// Whether a name matches a pattern in which `*` stands for any text.
+pub fn glob_matches(pattern: &str, name: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
+    let Some(mut name) = name.strip_prefix(first) else { return false };
+    let mut parts = rest.split('*');
+    let last = parts.next_back().unwrap_or_default();
+    // The first occurrence of a part leaves the most room for the next ones, so there is no need to go back.
+    for part in parts {
+        match name.split_once(part) {
+            Some((_, after)) => name = after,
+            None => return false,
+        }
+    }
+    name.ends_with(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn path(text: &str) -> ZnodePath {
+        ZnodePath::parse(text).unwrap()
+    }
+
+    #[test]
+    fn stars_match_within_and_across_segments() {
+        for (pattern, matching, other) in [
+            ("/", &["/"][..], &["/a"][..]),
+            ("/app/locks", &["/app/locks"], &["/app/locks/a", "/app", "/app/lock", "/App/locks"]),
+            ("/app/*", &["/app/a"], &["/app", "/app/a/b"]),
+            ("/app/lock-*", &["/app/lock-", "/app/lock-a"], &["/app/lock"]),
+            ("/app/lock-*-x", &["/app/lock-a-x"], &["/app/lock-x"]),
+            ("/app/*a*b*", &["/app/xaxbx"], &["/app/xbxax"]),
+            ("/app/aba*aba", &["/app/abaaba"], &["/app/ababa"]),
+            ("/ab*b", &["/abb"], &["/ab"]),
+            ("/jobs/*/item-*", &["/jobs/mail/item-7"], &["/jobs/mail/other"]),
+            ("/**/item-*7", &["/jobs/mail/item-17"], &["/jobs/mail/item-18"]),
+            ("/é*", &["/éa"], &["/e"]),
+            ("/**", &["/", "/anything/at/all"], &[]),
+            ("/app/**", &["/app", "/app/a/b/c"], &["/apps/a"]),
+            ("/**/locks/*", &["/locks/a", "/a/b/locks/c"], &["/a/b/locks"]),
+            ("/**/locks/**/x", &["/a/locks/b/locks/x"], &["/a/locks/b/y"]),
+            ("/**/secret/**", &["/x/y/secret/z"], &["/x/y/secrets/z"]),
+            ("/a/*-lock/**/x", &["/a/my-lock/x", "/a/my-lock/1/2/x"], &["/a/my-lock/1/2/y"]),
+        ] {
+            let parsed = PathPattern::parse(pattern).unwrap();
+            for (paths, expected) in [(matching, true), (other, false)] {
+                for text in paths {
+                    assert_eq!(parsed.matches(&path(text)), expected, "{pattern} on {text}");
+                    assert_eq!(parsed.covers(&path(text)), expected, "{pattern} on {text}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn pattern_of_queue_covers_its_dead_letters() {
+        for (pattern, text, expected) in [
+            ("/a/q/**", "/a/q-dead-letter", true),
+            ("/a/q/**", "/a/q-dead-letter/letter-1/origin", true),
+            ("/a/q/*", "/a/q-dead-letter/letter-1", true),
+            ("/a/q/**", "/a/q-dead-letter-dead-letter/letter-1", true),
+            ("/a/**", "/a-dead-letter/letter-1", true),
+            ("/a/q-dead-letter/**", "/a/q/entry-1", false),
+            ("/a/q/**", "/a/other-q-dead-letter/letter-1", false),
+        ] {
+            let parsed = PathPattern::parse(pattern).unwrap();
+            assert_eq!(parsed.covers(&path(text)), expected, "{pattern} on {text}");
+            assert_eq!(
+                parsed.covers_tree_of(&path(&format!("{text}/below"))),
+                expected,
+                "{pattern} on {text}"
+            );
+            assert!(!parsed.matches(&path(text)), "{pattern} on {text}");
+        }
+    }
+
+    #[test]
+    fn walk_stops_where_nothing_can_match() {
+        let pattern = PathPattern::parse("/app/*/locks").unwrap();
+        assert!(pattern.step(pattern.start(), "other").is_dead_end());
+        let app = pattern.step(pattern.start(), "app");
+        assert!(!app.is_dead_end());
+        let locks = pattern.step(pattern.step(app, "a"), "locks");
+        assert!(pattern.accepts(locks));
+        assert!(pattern.step(locks, "below").is_dead_end());
+    }
+
+    #[test]
+    fn invalid_patterns_are_rejected() {
+        for wrong in ["", "app", "/app/", "/a//b", "/a/../b", "/./b"] {
+            assert!(matches!(PathPattern::parse(wrong), Err(PathPatternError::Path(_))), "{wrong}");
+        }
+        for wrong in ["/app/a**", "/app/***", "/a**/b"] {
+            assert_eq!(PathPattern::parse(wrong), Err(PathPatternError::Stars), "{wrong}");
+        }
+        assert!(PathPattern::parse(&"/**".repeat(PathPattern::MAX_SEGMENTS)).is_ok());
+        let long = "/a".repeat(PathPattern::MAX_SEGMENTS + 1);
+        assert_eq!(PathPattern::parse(&long), Err(PathPatternError::TooLong));
+    }
+
+    #[test]
+    fn literal_parts_are_measured() {
+        let literal = |pattern: &str| {
+            let pattern = PathPattern::parse(pattern).unwrap();
+            (pattern.literal_length(), pattern.literal_prefix().to_string())
+        };
+        assert_eq!(literal("/jobs/ma*/x"), (7, "/jobs".to_owned()));
+        assert_eq!(literal("/**"), (0, "/".to_owned()));
+    }
+
+    #[test]
+    fn many_stars_match_in_linear_time() {
+        let pattern = PathPattern::parse(&format!("/{}b", "*a".repeat(200))).unwrap();
+        assert!(!pattern.matches(&path(&format!("/{}", "a".repeat(20_000)))));
+    }
+}

@@ -1,0 +1,50 @@
+//! The search for znodes by name, data and other properties.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Timestamp, ZnodePath};
+
+/// A page of `GET /clusters/C/search`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchPage {
+    /// The znodes that match, each directory before its children.
+    pub items: Vec<SearchMatch>,
+    /// How many znodes were searched for this page, including those that a `path:` excludes.
+    pub searched: u64,
+    /// How many of them may match in their data beyond the first 4,096 bytes, which was not searched.
+    pub truncated: u64,
+    /// How many znodes were read from ZooKeeper to search all their data.
+    pub read: u64,
+    /// The size of the data that was read, in bytes.
+    pub read_bytes: u64,
+    /// The number of all znodes.
+    pub total: u64,
+    /// The value of `after` for the next page, which may be empty. `None` if all znodes were searched.
+    pub next: Option<ZnodePath>,
+}
+
+/// A znode that matches.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SearchMatch {
+    /// Its path.
+    pub path: ZnodePath,
+    /// The match in its name.
+    pub name: Option<Excerpt>,
+    /// The match in its data.
+    pub data: Option<Excerpt>,
+    /// The size of its data in bytes.
+    pub size: i32,
+    /// When its data last changed.
+    pub changed: Timestamp,
+}
+
+/// A match and the text around it, at most 200 characters. Invalid UTF-8 is replaced.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Excerpt {
+    /// The text before the match.
+    pub before: String,
+    /// The match.
+    pub matched: String,
+    /// The text after the match.
+    pub after: String,
+}
