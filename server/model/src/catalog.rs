@@ -1,236 +1,273 @@
-//! The catalogue: what is recognised in a tree, kept by what changes.
+//! The catalogue: the locks and queues of a tree. An update costs only as much as the tree has changed.
 //!
-//! The law: a catalogue that was updated from one tree to another equals one that is made of the other from scratch.
+//! Invariant: an updated catalogue equals one that is built from scratch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use zooscope_protocol::{ZnodePath, Zxid};
+use zooscope_protocol::{Confidence, RecipeNames, ZnodePath, Zxid};
 
-use crate::census::{Census, classify_in};
-use crate::declared::Declarations;
-use crate::diff::Difference;
-use crate::directories::Directories;
-use crate::recipe::{ALONE, Fact, INNER_LOCK, LockFact, QueueFact, Site, alone, neighbours, recognise};
-use crate::sessions::Sessions;
-use crate::tree::{Name, Tree, Znode};
+use crate::members::{
+    Declarations, Directory, INNER_LOCK_SUFFIX, MemberIndex, MemberIndexes, classify_child,
+};
+use crate::recipes::{
+    Detected, DetectedLock, DetectedQueue, dependent_directories, detect, is_single_lock_name,
+    lock_by_recipe, may_be_single_lock,
+};
+use crate::tree::{Difference, Name, Tree, Znode};
 
-/// What is recognised in a tree. A clone costs a few pointers.
+mod directories;
+mod ephemerals;
+
+pub(crate) use directories::is_left_over;
+pub(crate) use ephemerals::EphemeralIndex;
+
+use directories::Directories;
+
+/// The locks, queues and sessions of a tree. A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
-    declarations: Arc<Declarations>,
-    /// Directories whose members were seen to watch their predecessors, each with the transaction that created it.
-    queued: OrdMap<ZnodePath, Zxid>,
-    pub(crate) censuses: OrdMap<ZnodePath, Arc<Census>>,
-    pub(crate) locks: OrdMap<ZnodePath, Arc<LockFact>>,
-    pub(crate) queues: OrdMap<ZnodePath, Arc<QueueFact>>,
-    pub(crate) sessions: Sessions,
+    pub(crate) declarations: Arc<Declarations>,
+    /// Directories whose members watch their predecessors, with the transaction that created each.
+    watching_predecessors: OrdMap<ZnodePath, Zxid>,
+    pub(crate) member_indexes: MemberIndexes,
+    pub(crate) locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
+    pub(crate) queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
+    pub(crate) ephemerals: EphemeralIndex,
     pub(crate) directories: Directories,
 }
 
-/// A catalogue after an update, and the directories that were looked at again.
+/// A catalogue after an update, and the directories that were examined again.
 #[derive(Debug)]
-pub(crate) struct Updated {
+pub(crate) struct CatalogUpdate {
     pub(crate) catalog: Catalog,
-    pub(crate) sites: BTreeSet<ZnodePath>,
+    pub(crate) changed: BTreeSet<ZnodePath>,
 }
 
 impl Catalog {
-    /// The catalogue of a tree in which nothing is declared, from scratch.
-    pub fn of(tree: &Tree) -> Self {
-        Self::of_declared(tree, Arc::default())
-    }
-
-    /// The catalogue of a tree with these declarations, from scratch.
-    pub fn of_declared(tree: &Tree, declarations: Arc<Declarations>) -> Self {
-        let mut catalog = Self { declarations, ..Self::default() };
-        let mut sites = BTreeSet::new();
-        let mut open = vec![(ZnodePath::root(), tree.root())];
-        while let Some((path, znode)) = open.pop() {
-            catalog.sessions.add(&path, znode);
-            catalog.directories.add(&path, znode);
-            // Most of a million znodes are nothing to look at, and their paths are never made.
-            let worth =
-                znode.child_map().iter().filter(|(name, child)| catalog.is_worth(name, child.znode()));
-            open.extend(worth.filter_map(|(name, child)| Some((path.child(name).ok()?, child.znode()))));
-            let declared = catalog.declarations.of(&path);
-            let childless = znode.child_count() == 0 && declared.is_none();
-            if childless && !path.name().ends_with(INNER_LOCK) && !alone(&path, znode) {
-                continue;
-            }
-            if let Some(census) = Census::of(znode, declared) {
-                catalog.censuses.insert(path.clone(), census);
-            }
-            neighbours(&path, &mut sites);
-        }
-        catalog.recognise(tree, &sites);
+    /// Builds the catalogue of a tree.
+    pub fn of(tree: &Tree, declarations: Arc<Declarations>) -> Self {
+        let (mut catalog, directories) = Self::indexed(tree, declarations);
+        catalog.detect_at(tree, &directories);
         catalog
     }
 
-    /// Whether a znode may be anything to the catalogue by itself: not so one that never had children and that no session owns,
-    /// but for its name.
-    fn is_worth(&self, name: &str, znode: &Znode) -> bool {
+    /// Builds the catalogue of a recorded tree, which has only znodes of locks and sessions. `locks` are the locks with the names of their
+    /// recipes.
+    pub(crate) fn recorded<'a>(
+        tree: &Tree,
+        declarations: Arc<Declarations>,
+        locks: impl IntoIterator<Item = (&'a ZnodePath, &'a RecipeNames, Confidence)>,
+    ) -> Self {
+        let (mut catalog, _) = Self::indexed(tree, declarations);
+        for (path, names, confidence) in locks {
+            let directory = Directory::at(tree, &catalog.member_indexes, path);
+            let lock = directory.and_then(|directory| lock_by_recipe(&directory, names, confidence));
+            store(&mut catalog.locks, path, lock);
+        }
+        catalog
+    }
+
+    /// A catalogue without locks and queues, and the directories that may be some.
+    fn indexed(tree: &Tree, declarations: Arc<Declarations>) -> (Self, BTreeSet<ZnodePath>) {
+        let mut catalog = Self { declarations, ..Self::default() };
+        let mut changed = BTreeSet::new();
+        let mut open = vec![(ZnodePath::root(), tree.root())];
+        while let Some((path, znode)) = open.pop() {
+            catalog.ephemerals.add(&path, znode);
+            catalog.directories.add(&path, znode);
+            // Most znodes are irrelevant, and building their paths would be expensive.
+            let relevant =
+                znode.child_map().iter().filter(|(name, child)| catalog.is_relevant(name, child.znode()));
+            open.extend(relevant.filter_map(|(name, child)| Some((path.child(name).ok()?, child.znode()))));
+            let declared = catalog.declarations.of(&path);
+            let is_leaf = znode.child_count() == 0 && declared.is_none();
+            if is_leaf && !path.name().ends_with(INNER_LOCK_SUFFIX) && !may_be_single_lock(&path, znode) {
+                continue;
+            }
+            if let Some(index) = MemberIndex::of(znode, declared) {
+                catalog.member_indexes.insert(path.clone(), index);
+            }
+            dependent_directories(&path, &mut changed);
+        }
+        (catalog, changed)
+    }
+
+    /// Whether a znode can belong to a lock, a queue or a session.
+    fn is_relevant(&self, name: &str, znode: &Znode) -> bool {
         let stat = znode.stat();
         znode.child_count() > 0
             || stat.children_created() > 0
             || stat.owner().is_some()
             || !self.declarations.is_empty()
-            || name.ends_with(INNER_LOCK)
-            || ALONE.contains(&name)
+            || name.ends_with(INNER_LOCK_SUFFIX)
+            || is_single_lock_name(name)
     }
 
-    /// Whether it is quicker to look at everything than at the differences: at a first scan everything is new.
+    /// Whether building a new catalogue is faster than an update. In the first scan everything is new.
     pub(crate) fn is_first(before: &Tree, after: &Tree) -> bool {
         before.len() == 1 && after.len() > 1_000
     }
 
-    /// The catalogue of `after`, made from this one of `before`, at the cost of their differences.
-    pub fn update(&self, before: &Tree, after: &Tree, differences: &[Difference]) -> Self {
-        self.updated(before, after, differences).catalog
-    }
-
-    pub(crate) fn updated(&self, before: &Tree, after: &Tree, differences: &[Difference]) -> Updated {
+    /// Updates the catalogue of the tree `before` to the tree `after`.
+    pub(crate) fn updated(&self, before: &Tree, after: &Tree, differences: &[Difference]) -> CatalogUpdate {
         if Self::is_first(before, after) {
-            let catalog = Self::of_declared(after, self.declarations.clone());
-            let sites = catalog.locks.keys().chain(catalog.queues.keys()).cloned().collect();
-            return Updated { catalog, sites };
+            let catalog = Self::of(after, self.declarations.clone());
+            let changed = catalog.locks.keys().chain(catalog.queues.keys()).cloned().collect();
+            return CatalogUpdate { catalog, changed };
         }
         let mut catalog = self.clone();
-        let mut sites = BTreeSet::new();
+        let mut changed = BTreeSet::new();
         let mut children: BTreeMap<ZnodePath, Vec<&str>> = BTreeMap::new();
-        for difference in differences {
-            neighbours(&difference.path, &mut sites);
-            catalog.sessions.recount(&difference.path, before, after);
-            if !catalog.queued.is_empty() && !catalog.is_queued(&difference.path, after.get(&difference.path))
+        for Difference { path, .. } in differences {
+            dependent_directories(path, &mut changed);
+            catalog.ephemerals.update(path, before, after);
+            if !catalog.watching_predecessors.is_empty()
+                && !catalog.watches_predecessors(path, after.get(path))
             {
-                catalog.queued.remove(&difference.path);
+                catalog.watching_predecessors.remove(path);
             }
             if !self.declarations.is_empty() {
-                // An empty directory is something, too, if it is declared.
-                children.entry(difference.path.clone()).or_default();
+                // An empty directory is a lock or a queue if it is declared.
+                children.entry(path.clone()).or_default();
             }
-            if let Some(parent) = difference.path.parent() {
-                children.entry(parent).or_default().push(difference.path.name());
+            if let Some(parent) = path.parent() {
+                children.entry(parent).or_default().push(path.name());
             }
         }
         for (directory, names) in &children {
-            neighbours(directory, &mut sites);
-            catalog.recount(before.get(directory), after.get(directory), directory, names);
+            dependent_directories(directory, &mut changed);
+            catalog.update_members(before.get(directory), after.get(directory), directory, names);
         }
         catalog.directories.update(before, after, differences);
-        catalog.recognise(after, &sites);
-        Updated { catalog, sites }
+        catalog.detect_at(after, &changed);
+        CatalogUpdate { catalog, changed }
     }
 
-    /// The catalogue of the same tree with other declarations, at the cost of the directories that they are about. The
-    /// directories that were looked at again come with it.
-    pub(crate) fn redeclared(&self, tree: &Tree, declarations: Arc<Declarations>) -> Updated {
+    /// Replaces the declarations. Examines only the directories that the old or the new ones match.
+    pub(crate) fn redeclared(&self, tree: &Tree, declarations: Arc<Declarations>) -> CatalogUpdate {
         let mut catalog = self.clone();
-        let mut sites = BTreeSet::new();
-        let were = self.censuses.iter().filter(|(_, census)| census.declared.is_some());
-        let mut directories: BTreeSet<ZnodePath> = were.map(|(path, _)| path.clone()).collect();
-        directories.extend(declarations.directories(tree));
+        let mut changed = BTreeSet::new();
+        let mut directories = declarations.directories(tree);
+        let declared = self.member_indexes.iter().filter(|(_, index)| index.declared.is_some());
+        directories.extend(declared.map(|(path, _)| path.clone()));
         for path in &directories {
             let is = declarations.of(path);
-            let was = self.censuses.get(path).and_then(|census| census.declared.as_ref());
+            let was = self.member_indexes.get(path).and_then(|index| index.declared.as_ref());
             if was == is {
                 continue;
             }
-            match tree.get(path).and_then(|znode| Census::of(znode, is)) {
-                Some(census) => drop(catalog.censuses.insert(path.clone(), census)),
-                None => drop(catalog.censuses.remove(path)),
+            match tree.get(path).and_then(|znode| MemberIndex::of(znode, is)) {
+                Some(index) => drop(catalog.member_indexes.insert(path.clone(), index)),
+                None => drop(catalog.member_indexes.remove(path)),
             }
-            neighbours(path, &mut sites);
+            dependent_directories(path, &mut changed);
         }
         catalog.declarations = declarations;
-        catalog.recognise(tree, &sites);
-        Updated { catalog, sites }
+        catalog.detect_at(tree, &changed);
+        CatalogUpdate { catalog, changed }
     }
 
-    /// The catalogue of the same tree when the members of these directories were seen to watch their predecessors.
-    pub(crate) fn with_queued(&self, tree: &Tree, directories: &[ZnodePath]) -> Updated {
+    /// Marks directories whose members watch their predecessors according to the servers. They may be locks.
+    pub(crate) fn with_watching_predecessors(&self, tree: &Tree, directories: &[ZnodePath]) -> CatalogUpdate {
         let mut catalog = self.clone();
-        let mut sites = BTreeSet::new();
+        let mut changed = BTreeSet::new();
         for path in directories {
-            let (Some(znode), Some(census)) = (tree.get(path), self.censuses.get(path)) else { continue };
-            catalog.queued.insert(path.clone(), znode.stat().czxid);
-            let mut census = Census::clone(census);
-            census.queued = true;
-            catalog.censuses.insert(path.clone(), Arc::new(census));
-            sites.insert(path.clone());
+            let (Some(znode), Some(index)) = (tree.get(path), self.member_indexes.get(path)) else {
+                continue;
+            };
+            catalog.watching_predecessors.insert(path.clone(), znode.stat().czxid);
+            let mut index = MemberIndex::clone(index);
+            index.watches_predecessors = true;
+            catalog.member_indexes.insert(path.clone(), Arc::new(index));
+            changed.insert(path.clone());
         }
-        catalog.recognise(tree, &sites);
-        Updated { catalog, sites }
+        catalog.detect_at(tree, &changed);
+        CatalogUpdate { catalog, changed }
     }
 
-    fn is_queued(&self, path: &ZnodePath, znode: Option<&Znode>) -> bool {
-        let known = self.queued.get(path);
+    fn watches_predecessors(&self, path: &ZnodePath, znode: Option<&Znode>) -> bool {
+        let known = self.watching_predecessors.get(path);
         known.is_some() && known == znode.map(|znode| &znode.stat().czxid)
     }
 
-    /// The declarations in force.
-    pub(crate) fn declarations(&self) -> &Arc<Declarations> {
-        &self.declarations
+    pub(crate) fn directory<'a>(&'a self, tree: &'a Tree, path: &'a ZnodePath) -> Option<Directory<'a>> {
+        Directory::at(tree, &self.member_indexes, path)
     }
 
-    /// Counts the named children of a directory again.
-    fn recount(&mut self, before: Option<&Znode>, after: Option<&Znode>, path: &ZnodePath, names: &[&str]) {
-        let known = self.censuses.get(path);
+    /// Updates the index of a directory in which the children of these names may have changed.
+    fn update_members(
+        &mut self,
+        before: Option<&Znode>,
+        after: Option<&Znode>,
+        path: &ZnodePath,
+        names: &[&str],
+    ) {
+        let known = self.member_indexes.get(path);
+        let mut index = known.map_or_else(MemberIndex::default, |index| MemberIndex::clone(index));
         let declared = self.declarations.of(path).cloned();
-        let mut census = known.map_or_else(Census::default, |census| Census::clone(census));
         let is_declared = declared.is_some() && after.is_some();
-        let mut changed = census.declared.is_some() != is_declared;
-        census.declared = declared.clone().filter(|_| is_declared);
-        let queued = self.is_queued(path, after);
-        changed |= census.queued != queued;
-        census.queued = queued;
+        let watches_predecessors = self.watches_predecessors(path, after);
+        let mut changed =
+            index.declared.is_some() != is_declared || index.watches_predecessors != watches_predecessors;
+        index.declared = declared.clone().filter(|_| is_declared);
+        index.watches_predecessors = watches_predecessors;
         for name in names {
             let name = Name::from(*name);
-            let sighting =
-                |directory: Option<&Znode>| classify_in(declared.as_deref(), &name, directory?.child(&name)?);
-            let (was, is) = (sighting(before), sighting(after));
+            let classify = |directory: Option<&Znode>| {
+                classify_child(declared.as_deref(), &name, directory?.child(&name)?)
+            };
+            let (was, is) = (classify(before), classify(after));
             if was == is {
                 continue;
             }
             changed = true;
             if let Some(was) = was {
-                census.remove(was);
+                index.remove(was);
             }
             if let Some(is) = is {
-                census.add(is);
+                index.add(is);
             }
         }
         if !changed {
             return;
         }
-        if census.is_empty() {
-            self.censuses.remove(path);
+        if index.is_empty() {
+            self.member_indexes.remove(path);
         } else {
-            self.censuses.insert(path.clone(), Arc::new(census));
+            self.member_indexes.insert(path.clone(), Arc::new(index));
         }
     }
 
-    /// Looks at these directories again.
-    fn recognise(&mut self, tree: &Tree, sites: &BTreeSet<ZnodePath>) {
-        for path in sites {
-            let site = Site::at(tree, &self.censuses, path);
-            let (lock, queue) = match site.and_then(|site| recognise(&site)) {
-                Some(Fact::Lock(lock)) => (Some(lock), None),
-                Some(Fact::Queue(queue)) => (None, Some(queue)),
+    fn detect_at(&mut self, tree: &Tree, directories: &BTreeSet<ZnodePath>) {
+        for path in directories {
+            let directory = Directory::at(tree, &self.member_indexes, path);
+            let (lock, queue) = match directory.and_then(|directory| detect(&directory)) {
+                Some(Detected::Lock(lock)) => (Some(lock), None),
+                Some(Detected::Queue(queue)) => (None, Some(queue)),
                 None => (None, None),
             };
-            keep(&mut self.locks, path, lock);
-            keep(&mut self.queues, path, queue);
+            store(&mut self.locks, path, lock);
+            store(&mut self.queues, path, queue);
         }
     }
 }
 
-/// Puts what is new, removes what is gone, and leaves what is equal where it is, for its address tells that it is equal.
-fn keep<T: PartialEq>(map: &mut OrdMap<ZnodePath, Arc<T>>, path: &ZnodePath, fact: Option<T>) {
-    match fact {
+/// Keeps the allocation of an equal value, so that pointers can be compared.
+fn store<T: PartialEq>(map: &mut OrdMap<ZnodePath, Arc<T>>, path: &ZnodePath, value: Option<T>) {
+    match value {
         None => drop(map.remove(path)),
-        Some(fact) if map.get(path).is_some_and(|known| **known == fact) => {}
-        Some(fact) => drop(map.insert(path.clone(), Arc::new(fact))),
+        Some(value) if map.get(path).is_some_and(|known| **known == value) => {}
+        Some(value) => drop(map.insert(path.clone(), Arc::new(value))),
+    }
+}
+
+/// Adds 1 to the count of a key, or subtracts it. Keys with the count 0 are not stored.
+fn count<K: Ord + Clone>(counts: &mut OrdMap<K, u32>, key: K, add: bool) {
+    let count = counts.get(&key).copied().unwrap_or(0);
+    match if add { count.saturating_add(1) } else { count.saturating_sub(1) } {
+        0 => drop(counts.remove(&key)),
+        count => drop(counts.insert(key, count)),
     }
 }

@@ -1,34 +1,42 @@
 #![doc = include_str!("../README.md")]
 
-mod candidates;
 mod catalog;
-mod census;
-mod declared;
-mod diff;
-mod directories;
-mod finding;
-mod line;
-mod observed;
+mod directory_findings;
+mod findings;
+mod history;
+mod holders;
+mod lock_candidates;
+mod members;
 mod plan;
-pub mod project;
-mod queue;
-mod recipe;
+mod queue_items;
+mod recipes;
 mod revision;
-mod roster;
-mod sessions;
-mod suspects;
+mod search;
+mod session_report;
+mod state;
 mod tree;
-mod waits;
+pub mod views;
+mod wait_graph;
+mod watch_analysis;
 
 pub use catalog::Catalog;
-pub use declared::{Declarations, Declared, DeclaredError, Pattern, PatternError};
-pub use diff::{Difference, DifferenceKind, diff};
-pub use finding::{Steps, Thresholds};
-pub use observed::Observed;
-pub use plan::{Kept, is_away, is_free, plan, plan_following, plan_restore, unchecked_locks};
-pub use project::project;
-pub use recipe::known_recipes;
-pub use revision::Revision;
-pub use roster::{Roster, Watches};
-pub use tree::{Growth, Open, Put, Record, Slot, Tree, Znode};
-pub use waits::deadlocks;
+pub use history::History;
+pub use members::{Declarations, Declared, DeclaredError};
+pub use plan::{
+    CheckedTree, Restoration, SavedZnode, TreeLimit, acl_tree, deletable_tree, is_item_away, is_item_free,
+    plan, plan_following, plan_restore, plan_tree_part, unchecked_locks,
+};
+pub use recipes::built_in_recipes;
+pub use revision::{LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, Revision, ZnodeChange};
+pub use search::{SearchQuery, SearchQueryError, search};
+pub use session_report::{LockWatches, SessionReport};
+pub use state::{ClusterState, SeverityLevels, Thresholds};
+pub use tree::{
+    Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules, TreeSlot,
+    Znode, diff,
+};
+pub use views::{deadlocks, view_content};
+
+fn saturating_u32(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}

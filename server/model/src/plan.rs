@@ -1,123 +1,143 @@
-//! Planning: what exactly would be done, as a pure function of a revision and an action; or why it is refused.
+//! Plans: exactly what an action would do in a state of the cluster, or why it is refused.
 //!
-//! A plan leaves no choice open. Its digest covers what would be done and under which guards; what it merely tells
-//! (who is next, how many wait) may change while a person reads it.
+//! The digest of a plan covers its steps and guards, but not its warnings and effects, such as the next holder. Those may change while the
+//! operator reads the plan.
 
-mod aftermath;
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+use zooscope_protocol::action::{Confirmation, ExcludedZnode, ExpectedZnode};
+use zooscope_protocol::{
+    Action, Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath,
+};
+
+use crate::state::ClusterState;
+use crate::tree::Znode;
+
 mod batch;
 mod cure;
 mod dead_letter;
 mod delete;
 mod evict;
 mod give_back;
-mod holding;
+mod holder;
+mod item_name;
 mod items;
-mod place;
+mod protection;
 mod put;
 mod release;
-mod replay;
 mod requeue;
 mod restore;
-mod returning;
+mod returning_item;
 mod revoke;
+mod set_acl;
+mod subtree;
+mod znodes;
 
 pub(crate) use cure::cures;
-use serde::Serialize;
-use sha2::{Digest, Sha256};
-use zooscope_protocol::action::{Confirm, Excluded, Identity};
-use zooscope_protocol::{Action, Clause, Plan, Refusal, RefusalCode, Step, Target, ZnodePath};
+pub use holder::unchecked_locks;
+pub use restore::{Restoration, SavedZnode};
+pub use returning_item::{is_item_away, is_item_free};
+pub use set_acl::acl_tree;
+pub use subtree::{CheckedTree, TreeLimit, deletable_tree};
 
-pub use holding::unchecked_locks;
-pub use restore::Kept;
-pub use returning::{is_away, is_free};
+use items::TakenPolicy;
 
-use items::Taken;
-
-use crate::revision::Revision;
-use crate::tree::Znode;
-
-/// Plans an action on a revision.
-pub fn plan(now: &Revision, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
-    Ok(draft(now, cluster, action, Taken::Refuse)?.finish(cluster, action))
+pub fn plan(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
+    Ok(draft(state, cluster, action, TakenPolicy::Refuse)?.finish(cluster, action))
 }
 
-/// Plans an action that is done by itself: an item that keeps coming back is followed to the znode that it has now.
-pub fn plan_following(now: &Revision, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
-    let Some(following) = returning::follow(now, action)? else { return plan(now, cluster, action) };
-    let mut draft = draft(now, cluster, &following.action, Taken::Wait)?;
-    draft.effects.push(Clause::new(
+/// Plans an action that may wait. If its item keeps coming back, the action applies to the item's znode at the time of the execution.
+pub fn plan_following(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
+    let Some(following) = returning_item::follow(state, action)? else { return plan(state, cluster, action) };
+    let mut draft = draft(state, cluster, &following.action, TakenPolicy::Wait)?;
+    draft.effects.push(PlanMessage::new(
         "when_free",
-        "This item keeps coming back. The action waits for a moment in which no consumer has the item, and is refused if there is none \
-         within 15 seconds.",
+        "This item keeps coming back. The action waits until no consumer has the item, for at most 15 seconds.",
     ));
     if !following.by_data {
         return Ok(draft.finish(cluster, action));
     }
-    draft.guards.push(Clause::new(
-        Plan::SAME_DATA,
+    draft.guards.push(PlanMessage::new(
+        Plan::SAME_DATA_GUARD,
         "The item may have a new znode by then, in the same queue and with exactly the same data.",
     ));
     Ok(draft.finish_following(cluster, action))
 }
 
-fn draft(now: &Revision, cluster: &str, action: &Action, taken: Taken) -> Result<Draft, Refusal> {
-    Ok(match action {
-        Action::Release(target) => seen(now, target).and_then(|_| release::release(now, target))?,
-        Action::Revoke(target) => seen(now, target).and_then(|_| revoke::revoke(now, target))?,
-        Action::Cure(target) => seen(now, target).and_then(|_| cure::cure(now, target))?,
-        Action::Evict(owner) => evict::evict(now, owner)?,
-        Action::Requeue(action) => requeue::requeue(now, action, seen(now, &action.target)?, taken)?,
-        Action::GiveBack(action) => give_back::give_back(now, action, seen(now, &action.target)?)?,
-        Action::DeadLetter(action) => {
-            dead_letter::dead_letter(now, action, seen(now, &action.target)?, taken)?
-        }
-        Action::Replay(target) => replay::replay(now, target, seen(now, target)?)?,
-        Action::Delete(target) => delete::delete(now, target, seen(now, target)?, taken)?,
-        Action::Put(action) => put::put(now, action)?,
-        Action::Restore(_) => return Err(restore_alone()),
-        Action::Batch(batch) => batch::batch(now, cluster, &batch.actions)?,
-    })
+/// Plans to undo an action, with the znodes that were saved before it.
+pub fn plan_restore(
+    state: &ClusterState,
+    cluster: &str,
+    action: &Action,
+    restoration: Restoration,
+    saved: &[SavedZnode],
+) -> Result<Plan, Refusal> {
+    Ok(restore::restore(state, restoration, saved)?.finish(cluster, action))
 }
 
-/// What a restore needs is not in a revision.
-fn restore_alone() -> Refusal {
-    Refusal::new(RefusalCode::NothingKept, "nothing was kept of what this action deleted")
+/// Plans a part of the change of a large subtree, which [`deletable_tree`] or [`acl_tree`] has checked. The action is a batch of deletions, in
+/// which children come before their parents, or of new ACLs.
+pub fn plan_tree_part(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
+    Ok(batch::tree_part(state, action)?.finish(cluster, action))
 }
 
-/// Plans a restore on a revision, from what was kept of what an action deleted.
-pub fn plan_restore(now: &Revision, cluster: &str, action: &Action, kept: &[Kept]) -> Result<Plan, Refusal> {
-    Ok(restore::restore(now, kept)?.finish(cluster, action))
+fn draft(state: &ClusterState, cluster: &str, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
+    match action {
+        Action::Release(target) => release::release(state, target),
+        Action::Revoke(target) => revoke::revoke(state, target),
+        Action::Evict(session) => evict::evict(state, session),
+        Action::Cure(target) => cure::cure(state, target),
+        Action::Requeue(action) => requeue::requeue(state, action, taken),
+        Action::GiveBack(action) => give_back::give_back(state, action),
+        Action::DeadLetter(action) => dead_letter::dead_letter(state, action, taken),
+        Action::Replay(target) => dead_letter::replay(state, target),
+        Action::Delete(target) => delete::delete(state, target, taken),
+        Action::Put(action) => put::put(state, action),
+        Action::DeleteTree(target) => subtree::delete_tree(state, target),
+        Action::Create(action) => znodes::create(state, action),
+        Action::SetData(action) => znodes::set_data(state, action),
+        Action::SetAcl(action) => set_acl::set_acl(state, action),
+        // The saved znodes are not part of the state, see `plan_restore`.
+        Action::Restore(_) => Err(nothing_kept()),
+        Action::Batch(batch) => batch::batch(state, cluster, &batch.actions),
+    }
 }
 
-/// A plan without its digest.
+fn nothing_kept() -> Refusal {
+    Refusal::new(RefusalCode::NothingKept, "this action saved no znodes that could be restored")
+}
+
+/// A plan without its digest. The digest covers what is serialized.
+#[derive(Default, Serialize)]
 struct Draft {
     subject: ZnodePath,
     steps: Vec<Step>,
-    guards: Vec<Clause>,
-    warnings: Vec<Clause>,
-    effects: Vec<Clause>,
-    confirm: Confirm,
-    /// The znodes that must be there.
-    identities: Vec<Identity>,
-    /// What is left alone of what was asked for.
-    excluded: Vec<Excluded>,
+    guards: Vec<PlanMessage>,
+    #[serde(skip)]
+    warnings: Vec<PlanMessage>,
+    #[serde(skip)]
+    effects: Vec<PlanMessage>,
+    #[serde(skip)]
+    confirm: Confirmation,
+    identities: Vec<ExpectedZnode>,
+    #[serde(skip)]
+    excluded: Vec<ExcludedZnode>,
 }
 
-/// What the digest covers.
 #[derive(Serialize)]
-struct Covered<'a> {
+struct DigestInput<'a> {
     cluster: &'a str,
     action: &'a Action,
-    subject: &'a ZnodePath,
-    steps: &'a [Step],
-    guards: &'a [Clause],
-    identities: &'a [Identity],
+    #[serde(flatten)]
+    draft: &'a Draft,
 }
 
-/// What the digest covers of an action that follows an item. The item's present znode is left out: the one that the action names
-/// stands for all that had the same data.
+/// The input of the digest if the action follows an item. It does not contain the item's current znode, which may change before the
+/// execution.
 #[derive(Serialize)]
-struct CoveredItem<'a> {
+struct ItemDigestInput<'a> {
     cluster: &'a str,
     action: &'a Action,
     subject: &'a ZnodePath,
@@ -125,26 +145,21 @@ struct CoveredItem<'a> {
 }
 
 impl Draft {
+    fn new(subject: ZnodePath, confirm: Confirmation) -> Self {
+        Self { subject, confirm, ..Self::default() }
+    }
+
     fn finish_following(self, cluster: &str, action: &Action) -> Plan {
         let guards = self.guards.iter().map(|guard| guard.code.as_str()).collect();
-        let covered = CoveredItem { cluster, action, subject: &self.subject, guards };
-        let digest = digest(&covered);
-        // The name that was typed must stay right while the item gets new znodes.
+        let digest = digest(&ItemDigestInput { cluster, action, subject: &self.subject, guards });
+        // The name to type must stay the same while the item gets new znodes.
         let name = action.path().map_or("", ZnodePath::name);
-        let confirm = Confirm::name(&self.confirm.what, name);
+        let confirm = Confirmation::by_name(&self.confirm.what, name);
         Plan { digest, confirm, ..self.finish(cluster, action) }
     }
 
     fn finish(self, cluster: &str, action: &Action) -> Plan {
-        let covered = Covered {
-            cluster,
-            action,
-            subject: &self.subject,
-            steps: &self.steps,
-            guards: &self.guards,
-            identities: &self.identities,
-        };
-        let digest = digest(&covered);
+        let digest = digest(&DigestInput { cluster, action, draft: &self });
         Plan {
             digest,
             action: action.clone(),
@@ -160,41 +175,47 @@ impl Draft {
     }
 }
 
-fn digest(covered: &impl Serialize) -> String {
-    // Writing these types as JSON cannot fail; if it ever did, the digest of nothing would match no other.
-    hex::encode(Sha256::digest(serde_json::to_vec(covered).unwrap_or_default()))
+fn digest(input: &impl Serialize) -> String {
+    // Serialising these types cannot fail.
+    hex::encode(Sha256::digest(serde_json::to_vec(input).unwrap_or_default()))
 }
 
 /// The znode of a target, if it is still the one that was seen.
-fn seen<'a>(now: &'a Revision, target: &Target) -> Result<&'a Znode, Refusal> {
-    let znode = now.tree.get(&target.path).ok_or_else(|| {
-        let detail = format!("there is no znode `{}` any more; there is nothing left to do", target.path);
+fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Znode, Refusal> {
+    let znode = state.tree.get(&target.path).ok_or_else(|| {
+        let detail = format!("the znode `{}` no longer exists, so there is nothing to do", target.path);
         Refusal::new(RefusalCode::Changed, detail)
     })?;
     if !znode.readable() {
         let detail =
-            format!("the console may not read `{}`, so it cannot act on it; give it READ there", target.path);
+            format!("the console cannot act on `{}`, because it has no READ permission there", target.path);
         return Err(Refusal::new(RefusalCode::NoAuth, detail));
     }
     let stat = znode.stat();
-    let differs = [
-        (stat.czxid != target.czxid, "it was deleted and made again"),
+    let differences = [
+        (stat.czxid != target.czxid, "it was deleted and recreated"),
         (stat.owner() != target.session, "another session owns it"),
         (stat.version != target.version, "its data was changed"),
     ];
-    match differs.iter().find(|(differs, _)| *differs) {
+    match differences.iter().find(|(differs, _)| *differs) {
         None => Ok(znode),
-        Some((_, how)) => {
-            let detail = format!("`{}` is not the znode that you saw: {how}. Look at it again", target.path);
+        Some((_, difference)) => {
+            let detail =
+                format!("`{}` has changed since you opened it: {difference}. Look at it again", target.path);
             Err(Refusal::new(RefusalCode::Changed, detail))
         }
     }
 }
 
-/// A znode as it is now, with what its library wrote as its data, decoded.
-fn identity(path: &ZnodePath, znode: &Znode, identity: Option<String>) -> Identity {
+/// A target that is the current znode at a path.
+pub(crate) fn target(path: ZnodePath, znode: &Znode) -> Target {
     let stat = znode.stat();
-    Identity {
+    Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }
+}
+
+fn expected_znode(path: &ZnodePath, znode: &Znode, identity: Option<String>) -> ExpectedZnode {
+    let stat = znode.stat();
+    ExpectedZnode {
         path: path.clone(),
         czxid: stat.czxid,
         version: stat.version,
@@ -204,15 +225,47 @@ fn identity(path: &ZnodePath, znode: &Znode, identity: Option<String>) -> Identi
     }
 }
 
-/// The guards of every plan.
-fn guards(target: &Target) -> Vec<Clause> {
+/// The guards of every plan for one znode.
+fn identity_guards(target: &Target) -> Vec<PlanMessage> {
     let owner = match target.session {
         Some(session) => format!("Its owner is session {session}."),
         None => "It is persistent.".to_owned(),
     };
     vec![
-        Clause::new("same_czxid", format!("The znode was created in transaction {}.", target.czxid)),
-        Clause::new("same_owner", owner),
-        Clause::new("same_version", format!("Its data version is {}.", target.version)),
+        PlanMessage::new("same_czxid", format!("The znode was created in transaction {}.", target.czxid)),
+        PlanMessage::new("same_owner", owner),
+        PlanMessage::new("same_version", format!("Its data version is {}.", target.version)),
     ]
+}
+
+/// Who is notified of a change, as far as the servers have reported their watches.
+fn watchers_effect(state: &ClusterState, is_changed: impl Fn(&ZnodePath) -> bool) -> Option<PlanMessage> {
+    let reported = state.session_report.watches.values().flat_map(|watches| &watches.by_path);
+    let watchers: BTreeSet<&SessionId> =
+        reported.filter(|(path, _)| is_changed(path)).flat_map(|(_, sessions)| sessions).collect();
+    let sentence = match watchers.len() {
+        0 => return None,
+        1 => "One client watches this and is notified.".to_owned(),
+        count => format!("{count} clients watch this and are notified."),
+    };
+    Some(PlanMessage::new("watchers", sentence))
+}
+
+fn not_allowed(detail: impl Into<String>) -> Refusal {
+    Refusal::new(RefusalCode::NotAllowed, detail)
+}
+
+fn bad_request(detail: impl Into<String>) -> Refusal {
+    Refusal::new(RefusalCode::BadRequest, detail)
+}
+
+fn age_resets() -> PlanMessage {
+    PlanMessage::new(
+        "age_resets",
+        "The new znode has a new number and creation time, so the item's age starts again.",
+    )
+}
+
+fn same_content(size: u32) -> PlanMessage {
+    PlanMessage::new("same_content", format!("Its {size} bytes of data and its ACL stay as they are."))
 }

@@ -1,222 +1,101 @@
-//! A revision: one state of a cluster's mirror, immutable, with all that is derived from it.
+//! A revision: one published state of a cluster, with its findings and its wait analysis, which are computed on demand.
 
 use std::fmt;
+use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-use zooscope_protocol::{ClusterInfo, Member, RevisionId, Status, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{ClusterInfo, Timestamp};
 
-use crate::catalog::Catalog;
-use crate::declared::Declarations;
-use crate::diff::diff;
-use crate::finding::{Findings, Thresholds};
-use crate::line::Line;
-use crate::observed::{Observed, Returned};
-use crate::recipe::{INNER_LOCK, LockFact, QueueFact};
-use crate::roster::Roster;
-use crate::suspects::Suspects;
+use crate::findings::Findings;
+use crate::members::Declarations;
+use crate::session_report::SessionReport;
+use crate::state::{ClusterState, Thresholds};
 use crate::tree::Tree;
-use crate::waits::{Links, Waits};
+use crate::wait_graph::{KnownDeadlocks, WaitAnalysis};
 
-/// One state of a cluster's mirror.
+mod recorded;
+mod restricted;
+
+pub use recorded::{LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, ZnodeChange};
+
+#[derive(Default)]
 pub struct Revision {
-    /// Its number.
-    pub id: RevisionId,
-    /// When it was published.
-    pub at: Timestamp,
-    /// How the mirror stood.
-    pub info: ClusterInfo,
-    /// The tree.
-    pub tree: Tree,
-    /// What is recognised in it.
-    pub catalog: Catalog,
-    /// What only watching tells: since when, how fast.
-    pub observed: Observed,
-    /// What the servers said of their sessions when they were last asked.
-    pub roster: Arc<Roster>,
-    /// What their last two answers make suspect.
-    pub(crate) suspects: Arc<Suspects>,
-    /// From when on something is said to last too long.
-    pub thresholds: Arc<Thresholds>,
-    /// The circles that were found before, where somebody asked.
-    earlier: Arc<Links>,
-    waits: OnceLock<Arc<Waits>>,
-    findings: OnceLock<Arc<Findings>>,
+    state: ClusterState,
+    /// The deadlocks of earlier revisions.
+    known_deadlocks: Arc<KnownDeadlocks>,
+    wait_analysis: OnceLock<Arc<WaitAnalysis>>,
+    findings: OnceLock<Findings>,
+    /// The whole revision, if this one is [restricted](Self::restricted).
+    full: Option<Arc<Self>>,
 }
 
 impl Revision {
     /// The revision before anything was read.
     pub fn first(info: ClusterInfo, at: Timestamp) -> Self {
-        Self {
-            id: info.revision,
-            at,
-            info,
-            tree: Tree::default(),
-            catalog: Catalog::default(),
-            observed: Observed::default(),
-            roster: Arc::default(),
-            suspects: Arc::default(),
-            thresholds: Arc::default(),
-            earlier: Arc::default(),
-            waits: OnceLock::new(),
-            findings: OnceLock::new(),
-        }
+        let state = ClusterState { id: info.revision, at, info, ..ClusterState::default() };
+        Self { state, ..Self::default() }
     }
 
-    /// The revision that follows with this tree and status. It costs what differs between the trees.
-    pub fn next(&self, tree: Tree, mut info: ClusterInfo, at: Timestamp) -> Self {
-        let seen = self.info.status == Status::Live && info.status == Status::Live;
-        if !matches!(info.status, Status::Connecting | Status::Scanning) {
-            info.znodes = tree.len();
-        }
-        let mut next = Self { info, ..self.same(at) };
-        next.info.revision = next.id;
-        if self.tree.is_same(&tree) {
-            next.waits = self.waits.clone();
-            return next;
-        }
-        let first = Catalog::is_first(&self.tree, &tree);
-        let differences = if first { Vec::new() } else { diff(&self.tree, &tree) };
-        let updated = self.catalog.updated(&self.tree, &tree, &differences);
-        next.observed = self.observed.updated(&self.catalog, &updated, &tree, at, seen);
-        let (catalogs, trees) = ((&self.catalog, &updated), (&self.tree, &tree));
-        next.observed.watch_items(catalogs, trees, &differences, at);
-        // Where no lock was touched, nobody waits for another than before.
-        let locks = |catalog: &Catalog, path| catalog.locks.contains_key(path);
-        let touched = |path| locks(&self.catalog, path) || locks(&updated.catalog, path);
-        if self.circles_confirmed() && !updated.sites.iter().any(touched) {
-            next.waits = self.waits.clone();
-        }
-        next.catalog = updated.catalog;
-        next.tree = tree;
-        next
+    pub fn with_thresholds(mut self, thresholds: Thresholds) -> Self {
+        self.state.thresholds = Arc::new(thresholds);
+        self
     }
 
-    /// The revision that follows by the passing of time alone, to be asked for once a second: rates, what lasts too long, and
-    /// whether a circle of waiting sessions still stands. `None` where nothing is held up and there is neither a queue nor a semaphore.
+    /// The next revision, with this tree. Processes only the differences between the trees.
+    pub fn next(&self, tree: Tree, info: ClusterInfo, at: Timestamp) -> Self {
+        let is_same = self.tree.is_same(&tree);
+        let (state, locks_changed) = self.state.next(tree, info, at);
+        self.followed_by(state, is_same || (!locks_changed && self.has_confirmed_deadlocks()))
+    }
+
+    /// The next revision one second later without a change of the tree. `None` if it would be the same.
     pub fn tick(&self, at: Timestamp) -> Option<Self> {
-        let queues = !self.catalog.queues.is_empty() || !self.observed.idle_queues().is_empty();
-        // The leases of a semaphore may be persistent, which matters once they are old.
-        let ages = |lock: &LockFact| lock.standing.blocked > 0 || lock.line == Line::KazooSemaphore;
-        if self.info.status != Status::Live || !(queues || self.catalog.locks.values().any(|lock| ages(lock)))
-        {
-            return None;
-        }
-        let mut next = self.same(at);
-        next.observed = self.observed.ticked(&self.catalog, &self.tree, at);
-        // Nothing changed, so a circle that was found stands a second later too.
-        if self.circles_confirmed() {
-            next.waits = self.waits.clone();
-        }
-        Some(next)
+        self.state.tick(at).map(|state| self.followed_by(state, self.has_confirmed_deadlocks()))
     }
 
-    /// The revision that follows when the servers were asked for their sessions. Their watches may show that a directory is a lock.
-    pub fn with_roster(&self, roster: Arc<Roster>, at: Timestamp) -> Self {
-        let suspects = Arc::new(self.suspects.after(self, &roster));
-        let queued = self.queued_candidates(&roster);
-        let next = Self { roster, suspects, ..self.same(at) };
-        if queued.is_empty() {
-            return Self { waits: self.waits.clone(), ..next };
-        }
-        let updated = self.catalog.with_queued(&self.tree, &queued);
-        let observed = self.observed.updated(&self.catalog, &updated, &self.tree, at, false);
-        Self { catalog: updated.catalog, observed, ..next }
+    /// The next revision, with a new report about sessions. Its watches may show that a directory is a lock.
+    pub fn with_session_report(&self, report: Arc<SessionReport>, at: Timestamp) -> Self {
+        let (state, has_new_locks) = self.state.with_session_report(report, at);
+        self.followed_by(state, !has_new_locks)
     }
 
-    /// Whether who waits for whom was made, and time alone changes nothing about it.
-    fn circles_confirmed(&self) -> bool {
-        self.waits.get().is_some_and(|waits| waits.circles().iter().all(|circle| circle.deadlock.confirmed))
-    }
-
-    /// The next revision where nothing changed, with nothing of what is made when somebody asks.
-    fn same(&self, at: Timestamp) -> Self {
-        let id = RevisionId(self.id.0 + 1);
-        Self {
-            id,
-            at,
-            info: ClusterInfo { revision: id, ..self.info.clone() },
-            tree: self.tree.clone(),
-            catalog: self.catalog.clone(),
-            observed: self.observed.clone(),
-            roster: self.roster.clone(),
-            suspects: self.suspects.clone(),
-            thresholds: self.thresholds.clone(),
-            earlier: self.waits.get().map_or_else(|| self.earlier.clone(), |waits| Arc::new(waits.links())),
-            waits: OnceLock::new(),
-            findings: OnceLock::new(),
-        }
-    }
-
-    /// The revision that follows when other recipes are declared. It costs the directories that they are about.
+    /// The next revision, with other declared recipes. Examines only the directories that they match.
     pub fn with_declarations(&self, declarations: Arc<Declarations>, at: Timestamp) -> Self {
-        let updated = self.catalog.redeclared(&self.tree, declarations);
-        let observed = self.observed.updated(&self.catalog, &updated, &self.tree, at, false);
-        Self { catalog: updated.catalog, observed, ..self.same(at) }
+        self.followed_by(self.state.with_declarations(declarations, at), false)
     }
 
-    /// The declarations in force.
-    pub fn declarations(&self) -> &Arc<Declarations> {
-        self.catalog.declarations()
-    }
-
-    /// The lock at a path, held, waited for or idle.
-    pub(crate) fn lock(&self, path: &ZnodePath) -> Option<&LockFact> {
-        self.catalog.locks.get(path).or_else(|| self.observed.idle_locks().get(path)).map(Arc::as_ref)
-    }
-
-    /// All locks, the idle ones last.
-    pub(crate) fn locks(&self) -> impl Iterator<Item = (&ZnodePath, &LockFact)> {
-        let locks = self.catalog.locks.iter().chain(self.observed.idle_locks());
-        locks.map(|(path, fact)| (path, fact.as_ref()))
-    }
-
-    /// The queue at a path, drained or not.
-    pub(crate) fn queue(&self, path: &ZnodePath) -> Option<&QueueFact> {
-        self.catalog.queues.get(path).or_else(|| self.observed.idle_queues().get(path)).map(Arc::as_ref)
-    }
-
-    /// All queues, the drained ones last.
-    pub(crate) fn queues(&self) -> impl Iterator<Item = (&ZnodePath, &QueueFact)> {
-        let queues = self.catalog.queues.iter().chain(self.observed.idle_queues());
-        queues.map(|(path, fact)| (path, fact.as_ref()))
-    }
-
-    /// The lock that a znode contends for, by where the znode is.
-    pub(crate) fn lock_around(&self, path: &ZnodePath) -> Option<(ZnodePath, &LockFact)> {
-        let parent = path.parent()?;
-        let known = |path: ZnodePath| Some((self.catalog.locks.get(&path)?.as_ref(), path));
-        let outer = || match parent.name() {
-            "leases" | "locks" => parent.parent(),
-            name => name.strip_suffix(INNER_LOCK).and_then(|name| parent.parent()?.child(name).ok()),
-        };
-        known(parent.clone()).or_else(|| known(outer()?)).map(|(fact, path)| (path, fact))
-    }
-
-    /// The item that keeps coming back and has, or had, this znode.
-    pub(crate) fn returning(&self, path: &ZnodePath, czxid: Zxid) -> Option<&Returned> {
-        let directory = path.parent()?;
-        let queue = if directory.name() == "entries" { directory.parent()? } else { directory };
-        let returns = self.observed.returns_at(&queue)?;
-        returns.find(&(czxid, path.name().into()), self.thresholds.returns, self.at)
-    }
-
-    /// Members with the addresses of their clients, where a server told them.
-    pub(crate) fn with_clients(&self, mut members: Vec<Member>) -> Vec<Member> {
-        for member in &mut members {
-            let client = member.session.and_then(|session| self.roster.client(session));
-            member.client = client.map(str::to_owned);
+    fn followed_by(&self, state: ClusterState, same_waits: bool) -> Self {
+        let known = self.wait_analysis.get().map(|analysis| Arc::new(analysis.known_deadlocks()));
+        Self {
+            known_deadlocks: known.unwrap_or_else(|| Arc::clone(&self.known_deadlocks)),
+            wait_analysis: if same_waits { self.wait_analysis.clone() } else { OnceLock::new() },
+            state,
+            ..Self::default()
         }
-        members
     }
 
-    /// Who waits for whom, made once a revision.
-    pub(crate) fn waits(&self) -> &Waits {
-        self.waits.get_or_init(|| Arc::new(Waits::of(self, &self.earlier)))
+    /// Whether the wait analysis was computed and does not change by time alone.
+    fn has_confirmed_deadlocks(&self) -> bool {
+        let analysis = self.wait_analysis.get();
+        analysis.is_some_and(|analysis| analysis.deadlocks().all(|deadlock| deadlock.confirmed))
     }
 
-    /// What is wrong, made once a revision.
+    pub(crate) fn wait_analysis(&self) -> &WaitAnalysis {
+        let full = self.full();
+        full.wait_analysis.get_or_init(|| Arc::new(WaitAnalysis::of(&full.state, &full.known_deadlocks)))
+    }
+
     pub(crate) fn findings(&self) -> &Findings {
-        self.findings.get_or_init(|| Arc::new(Findings::of(self)))
+        let full = self.full();
+        full.findings.get_or_init(|| Findings::of(&full.state, full.wait_analysis()))
+    }
+}
+
+impl Deref for Revision {
+    type Target = ClusterState;
+
+    fn deref(&self) -> &ClusterState {
+        &self.state
     }
 }
 
@@ -228,7 +107,7 @@ impl fmt::Debug for Revision {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::Stat;
+    use zooscope_protocol::{ClusterStatus, Stat, ZnodePath};
 
     use super::*;
     use crate::tree::Record;
@@ -239,37 +118,24 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_whom_is_made_again_only_where_a_lock_was_touched() {
+    fn wait_analysis_is_reused_until_a_lock_changes() {
         let mut tree = Tree::default();
         ["/l", "/d"].iter().for_each(|path| put(&mut tree, path, 0));
         for session in 1..3 {
             put(&mut tree, &format!("/l/{session:032x}__lock__{session:010}"), session);
         }
-        let info = ClusterInfo {
-            name: String::new(),
-            connect: String::new(),
-            status: Status::Live,
-            server_version: None,
-            session: None,
-            znodes: 0,
-            expected: 0,
-            revision: RevisionId(0),
-            since: Timestamp(0),
-            error: None,
-            environment: zooscope_protocol::Environment::default(),
-        };
-        let next = |now: &Revision, tree: &Tree| now.next(tree.clone(), info.clone(), Timestamp(1_000));
-        let first = next(&Revision::first(info.clone(), Timestamp(0)), &tree);
-        first.waits();
-        let kept = |now: &Revision| {
-            now.waits.get().is_some_and(|waits| Arc::ptr_eq(waits, first.waits.get().unwrap()))
-        };
+        let info = ClusterInfo { status: ClusterStatus::Live, ..ClusterInfo::default() };
+        let next =
+            |revision: &Revision, tree: &Tree| revision.next(tree.clone(), info.clone(), Timestamp(1_000));
+        let first = Revision::first(info.clone(), Timestamp(0));
+        let first = next(&first, &tree);
+        let analysis: *const WaitAnalysis = first.wait_analysis();
         put(&mut tree, "/d/file", 0);
         let second = next(&first, &tree);
-        assert!(kept(&second));
+        assert!(std::ptr::eq(second.wait_analysis(), analysis));
         put(&mut tree, &format!("/l/{:032x}__lock__0000000009", 9), 9);
         let third = next(&second, &tree);
-        assert!(!kept(&third));
-        assert_eq!(third.waits().behind_lock(&ZnodePath::parse("/l").unwrap()), 2);
+        assert!(!std::ptr::eq(third.wait_analysis(), analysis));
+        assert_eq!(third.wait_analysis().blocked_by_lock(&ZnodePath::parse("/l").unwrap()), 2);
     }
 }

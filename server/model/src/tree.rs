@@ -1,57 +1,64 @@
-//! The mirrored tree of znodes: persistent, so that a revision is a pointer and an unchanged subtree is shared.
+//! The mirrored tree of znodes. It is persistent: a clone costs a pointer, and unchanged subtrees are shared.
 
-mod growth;
-
-use std::sync::Arc;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::{Arc, LazyLock};
 
 use imbl::OrdMap;
 use zooscope_protocol::{Stat, ZnodePath};
 
-pub use growth::{Growth, Open, Slot};
+mod builder;
+mod diff;
+mod restricted;
 
-/// The name of a znode among its siblings. Shared between the tree and what is derived from it.
+pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
+pub use diff::{Difference, DifferenceKind, diff};
+pub use restricted::TreeRules;
+
+/// The name of a znode among its siblings. Shared by the tree and the indexes of it.
 pub(crate) type Name = Arc<str>;
 
-/// A tree of znodes with at least a root. A clone costs a pointer; a change copies the path from the root to the znode,
-/// and nothing at all where no other tree shares it.
+/// A tree with at least a root. A change copies the znodes from the root to the changed one, unless no other tree shares them.
 #[derive(Debug, Clone, Default)]
 pub struct Tree {
     root: Arc<Znode>,
 }
 
-/// What is known of one znode, its children apart.
+/// A znode without its children.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Its stat.
     pub stat: Stat,
-    /// Its data from the beginning, at most [`Tree::DATA_BYTES`]; `stat.data_length` tells the whole size.
+    /// The first [`Tree::DATA_BYTES`] bytes. `stat.data_length` is the whole size.
     pub data: Arc<[u8]>,
-    /// Whether the console may read it. When not, its data and children are unknown, not empty.
+    /// Whether the console may read it. If not, its data and children are unknown, not empty.
     pub readable: bool,
 }
 
-/// One znode with its children.
 #[derive(Debug, Clone, Default)]
 pub struct Znode {
     record: Record,
-    children: OrdMap<Name, Child>,
-    below: u64,
+    /// `None` without children. Most znodes have none, so a separate allocation saves memory.
+    below: Option<Box<Below>>,
 }
 
-/// A child, equal to another only if it is the very same: that is what makes a comparison of two trees cheap.
+/// The children of a znode, with the number and size of all znodes below it.
+#[derive(Debug, Clone, Default)]
+struct Below {
+    children: OrdMap<Name, Child>,
+    znodes: u64,
+    bytes: u64,
+}
+
+/// A child. It equals another only if it is the same allocation, which makes the comparison of two trees cheap.
 #[derive(Debug, Clone)]
 pub(crate) struct Child(Arc<Znode>);
 
-/// What a [`Tree::put`] did.
+/// The result of [`Tree::put`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Put {
-    /// The znode is new.
+pub enum PutResult {
     Created,
-    /// The znode was there and differs now.
     Changed,
-    /// The znode was there with this very record; nothing was copied.
-    Same,
-    /// Nothing was done: the parent is not in the tree, or the path has more than [`Tree::MAX_DEPTH`] segments.
+    Unchanged,
+    /// Nothing was created: the parent is missing, or the path has more than [`Tree::MAX_DEPTH`] segments.
     Orphan,
 }
 
@@ -62,12 +69,15 @@ impl Default for Record {
 }
 
 impl Record {
-    /// The record with no more data than is kept.
-    fn cut(mut self) -> Self {
+    fn truncated(mut self) -> Self {
         if self.data.len() > Tree::DATA_BYTES {
             self.data = Arc::from(&self.data[..Tree::DATA_BYTES]);
         }
         self
+    }
+
+    fn bytes(&self) -> u64 {
+        u64::try_from(self.stat.data_length).unwrap_or(0)
     }
 }
 
@@ -81,71 +91,107 @@ impl Child {
     pub(crate) fn znode(&self) -> &Znode {
         &self.0
     }
+
+    /// The number of its znodes and their bytes, including itself.
+    fn size(&self) -> (u64, u64) {
+        (self.0.descendants() + 1, self.0.subtree_bytes())
+    }
 }
 
 impl Znode {
-    /// Its stat.
     pub fn stat(&self) -> &Stat {
         &self.record.stat
     }
 
-    /// Its data from the beginning, at most [`Tree::DATA_BYTES`].
+    /// The first [`Tree::DATA_BYTES`] bytes of its data.
     pub fn data(&self) -> &[u8] {
         &self.record.data
     }
 
-    /// Whether the console may read it.
     pub fn readable(&self) -> bool {
         self.record.readable
     }
 
-    /// What is known of it, its children apart.
     pub fn record(&self) -> &Record {
         &self.record
     }
 
-    /// Its children in the order of their names, byte by byte.
+    /// The children, sorted by the bytes of their names.
     pub fn children(&self) -> impl Iterator<Item = (&str, &Self)> {
-        self.children.iter().map(|(name, child)| (&**name, &*child.0))
+        self.child_map().iter().map(|(name, child)| (&**name, &*child.0))
     }
 
-    /// Its children from the first whose name comes after `name`.
+    /// The children whose names sort after `name`.
     pub fn children_after<'a>(&'a self, name: &str) -> impl Iterator<Item = (&'a str, &'a Self)> {
-        use std::ops::Bound::{Excluded, Unbounded};
-        self.children.range::<_, str>((Excluded(name), Unbounded)).map(|(name, child)| (&**name, &*child.0))
+        let children = self.child_map().range::<_, str>((Excluded(name), Unbounded));
+        children.map(|(name, child)| (&**name, &*child.0))
     }
 
-    /// The child of this name.
     pub fn child(&self, name: &str) -> Option<&Self> {
-        self.children.get(name).map(Child::znode)
+        self.child_map().get(name).map(Child::znode)
     }
 
-    /// How many children it has.
     pub fn child_count(&self) -> usize {
-        self.children.len()
+        self.child_map().len()
     }
 
-    /// How many znodes there are below it.
     pub fn descendants(&self) -> u64 {
-        self.below
+        self.below.as_ref().map_or(0, |below| below.znodes)
     }
 
-    /// A znode as an item of a framed queue would be, to read a name whose znode is gone.
-    pub(crate) fn of_item() -> Self {
-        let data = Arc::from(&crate::census::FRAME[..]);
-        Self { record: Record { data, ..Record::default() }, ..Self::default() }
+    /// The size of its data and of everything below it.
+    pub fn subtree_bytes(&self) -> u64 {
+        self.record.bytes() + self.below.as_ref().map_or(0, |below| below.bytes)
+    }
+
+    fn new(record: Record, below: Below) -> Self {
+        Self { record, below: (!below.children.is_empty()).then(|| Box::new(below)) }
+    }
+
+    fn leaf(record: Record) -> Self {
+        Self { record, below: None }
+    }
+
+    pub(crate) fn with_data(data: &[u8]) -> Self {
+        Self::leaf(Record { data: Arc::from(data), ..Record::default() })
     }
 
     pub(crate) fn child_map(&self) -> &OrdMap<Name, Child> {
-        &self.children
+        static NONE: LazyLock<OrdMap<Name, Child>> = LazyLock::new(OrdMap::new);
+        self.below.as_ref().map_or(&*NONE, |below| &below.children)
     }
 
-    /// No deeper than [`Tree::MAX_DEPTH`].
+    /// Recurses at most [`Tree::MAX_DEPTH`] deep.
     fn repacked(&self) -> Self {
         let record = Record { data: Arc::from(&*self.record.data), ..self.record.clone() };
         let child =
             |(name, child): (&Name, &Child)| (Name::from(&**name), Child(Arc::new(child.0.repacked())));
-        Self { record, children: self.children.iter().map(child).collect(), below: self.below }
+        let below = self.below.as_ref().map(|below| Box::new(Below::of(below.children.iter().map(child))));
+        Self { record, below }
+    }
+}
+
+impl Below {
+    /// `children` are sorted by name.
+    fn of(children: impl Iterator<Item = (Name, Child)>) -> Self {
+        // A full node of the map is split in halves, and in ascending order nothing would ever fill the first one.
+        let (even, odd): (Vec<_>, Vec<_>) = children.enumerate().partition(|(at, _)| at % 2 == 0);
+        let children: OrdMap<Name, Child> = even.into_iter().chain(odd).map(|(_, child)| child).collect();
+        let sizes = children.values().map(Child::size);
+        let (znodes, bytes) = sizes.fold((0, 0), |sum, size| (sum.0 + size.0, sum.1 + size.1));
+        Self { children, znodes, bytes }
+    }
+
+    fn insert(&mut self, name: Name, child: Child) {
+        let (znodes, bytes) = child.size();
+        self.remove(&name);
+        self.children.insert(name, child);
+        (self.znodes, self.bytes) = (self.znodes + znodes, self.bytes + bytes);
+    }
+
+    fn remove(&mut self, name: &str) {
+        let (znodes, bytes) = self.children.remove(name).map_or((0, 0), |child| child.size());
+        (self.znodes, self.bytes) = (self.znodes - znodes, self.bytes - bytes);
     }
 }
 
@@ -153,100 +199,112 @@ impl Tree {
     /// How many bytes of a znode's data are kept.
     pub const DATA_BYTES: usize = 4096;
 
-    /// How deep a tree is mirrored. ZooKeeper sets no limit but that of a request; a bound keeps every walk and every
-    /// drop within a thread's stack. No program is known that nests its znodes more than a dozen deep.
+    /// Deeper znodes are not mirrored, so that recursion cannot overflow the stack. ZooKeeper has no such limit, but known programs nest
+    /// their znodes at most a dozen levels deep.
     pub const MAX_DEPTH: usize = 256;
 
-    /// The znode at a path.
     pub fn get(&self, path: &ZnodePath) -> Option<&Znode> {
         path.segments().try_fold(self.root(), |znode, name| znode.child(name))
     }
 
-    /// The root.
     pub fn root(&self) -> &Znode {
         &self.root
     }
 
-    /// How many znodes there are, the root among them.
+    /// The number of znodes, including the root.
     #[expect(clippy::len_without_is_empty, reason = "a tree always has its root")]
     pub fn len(&self) -> u64 {
-        self.root.below.saturating_add(1)
+        self.root.descendants().saturating_add(1)
     }
 
-    /// Whether two trees are one and the same. `false` says nothing.
+    /// Whether two trees are the same allocation. If not, they may still be equal.
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.root, &other.root)
     }
 
-    /// Sets what is known of a znode; its children are never touched.
-    pub fn put(&mut self, path: &ZnodePath, record: Record) -> Put {
-        let record = record.cut();
-        match self.get(path) {
-            Some(znode) if znode.record == record => Put::Same,
-            Some(_) => match self.get_mut(path, 0) {
-                Some(znode) => {
-                    znode.record = record;
-                    Put::Changed
-                }
-                None => Put::Orphan,
-            },
-            None => self.create(path, record),
+    /// Creates or changes a znode, but not its children.
+    pub fn put(&mut self, path: &ZnodePath, record: Record) -> PutResult {
+        let record = record.truncated();
+        let Some(znode) = self.get(path) else { return self.create(path, record) };
+        if znode.record == record {
+            return PutResult::Unchanged;
         }
+        let added = record.bytes().wrapping_sub(znode.record.bytes());
+        if let Some(znode) = self.get_mut(path, 0, added) {
+            znode.record = record;
+        }
+        PutResult::Changed
     }
 
-    /// Removes a znode with all below it; the root stays. Says whether there was one.
+    /// Removes a znode and everything below it, and returns whether it existed. The root cannot be removed.
     pub fn remove(&mut self, path: &ZnodePath) -> bool {
         let (Some(parent), Some(znode)) = (path.parent(), self.get(path)) else {
             return false;
         };
-        let gone = znode.below.saturating_add(1);
-        match self.get_mut(&parent, gone.wrapping_neg()) {
-            Some(parent) => parent.children.remove(path.name()).is_some(),
-            None => false,
+        let (removed, bytes) = (znode.descendants().saturating_add(1), znode.subtree_bytes());
+        let Some(parent) = self.get_mut(&parent, removed.wrapping_neg(), bytes.wrapping_neg()) else {
+            return false;
+        };
+        if let Some(below) = &mut parent.below {
+            below.remove(path.name());
         }
+        parent.below.take_if(|below| below.children.is_empty());
+        true
     }
 
-    /// The same tree in memory of its own. What is left of a tree that shrank lies scattered, and each page of memory on which
-    /// something of it lies is kept whole; together it takes a few.
+    /// Copies the tree into new memory. After a tree has shrunk, its remaining znodes keep many almost empty pages allocated.
     pub fn repacked(&self) -> Self {
         Self { root: Arc::new(self.root.repacked()) }
     }
 
-    /// Every znode with its path, depth first, in the order of the names.
+    /// All znodes with their paths, depth first, siblings sorted by name.
     pub fn walk(&self) -> impl Iterator<Item = (ZnodePath, &Znode)> {
-        let mut open = vec![(ZnodePath::root(), self.root())];
+        self.subtree(&ZnodePath::root())
+    }
+
+    /// Like [`Self::walk`], for a znode and everything below it. Empty if it does not exist.
+    pub fn subtree(&self, path: &ZnodePath) -> impl Iterator<Item = (ZnodePath, &Znode)> + use<'_> {
+        let mut open: Vec<_> = self.get(path).map(|znode| (path.clone(), znode)).into_iter().collect();
         std::iter::from_fn(move || {
             let (path, znode) = open.pop()?;
-            let children = znode.children.iter().rev();
+            let children = znode.child_map().iter().rev();
             open.extend(children.filter_map(|(name, child)| Some((path.child(name).ok()?, child.znode()))));
             Some((path, znode))
         })
     }
 
-    fn create(&mut self, path: &ZnodePath, record: Record) -> Put {
-        let Some(parent) = path.parent() else {
-            return Put::Orphan;
+    /// The path that follows another one in the order of [`Self::walk`], at or below `top`.
+    pub fn next_path(&self, top: &ZnodePath, path: &ZnodePath) -> Option<ZnodePath> {
+        // No name is empty, so this finds the first child if `name` is empty.
+        let first_after = |parent: &ZnodePath, name: &str| {
+            self.get(parent)?.children_after(name).find_map(|(name, _)| parent.child(name).ok())
         };
-        if path.depth() > Self::MAX_DEPTH || self.get(&parent).is_none() {
-            return Put::Orphan;
-        }
-        match self.get_mut(&parent, 1) {
-            Some(parent) => {
-                let znode = Znode { record, children: OrdMap::new(), below: 0 };
-                parent.children.insert(Arc::from(path.name()), Child(Arc::new(znode)));
-                Put::Created
-            }
-            None => Put::Orphan,
-        }
+        let ancestors = std::iter::successors(Some(path.clone()), ZnodePath::parent);
+        let next_siblings = ancestors
+            .take_while(|path| path != top)
+            .filter_map(|path| first_after(&path.parent()?, path.name()));
+        first_after(path, "").into_iter().chain(next_siblings).next()
     }
 
-    /// The znode to change, which must be in the tree; the counts on the way to it, its own among them, grow by `more`.
-    fn get_mut(&mut self, path: &ZnodePath, more: u64) -> Option<&mut Znode> {
+    fn create(&mut self, path: &ZnodePath, record: Record) -> PutResult {
+        let parent = path.parent().filter(|parent| self.get(parent).is_some());
+        let parent = parent.filter(|_| path.depth() <= Self::MAX_DEPTH);
+        let Some(parent) = parent.and_then(|parent| self.get_mut(&parent, 1, record.bytes())) else {
+            return PutResult::Orphan;
+        };
+        let below = parent.below.get_or_insert_default();
+        below.insert(Arc::from(path.name()), Child(Arc::new(Znode::leaf(record))));
+        PutResult::Created
+    }
+
+    /// Returns a znode to change. Adds `znodes` and `bytes` to the totals of its ancestors.
+    fn get_mut(&mut self, path: &ZnodePath, znodes: u64, bytes: u64) -> Option<&mut Znode> {
         let mut znode = Arc::make_mut(&mut self.root);
-        znode.below = znode.below.wrapping_add(more);
         for name in path.segments() {
-            znode = Arc::make_mut(&mut znode.children.get_mut(name)?.0);
-            znode.below = znode.below.wrapping_add(more);
+            let below = znode.below.as_mut()?;
+            below.znodes = below.znodes.wrapping_add(znodes);
+            below.bytes = below.bytes.wrapping_add(bytes);
+            znode = Arc::make_mut(&mut below.children.get_mut(name)?.0);
         }
         Some(znode)
     }

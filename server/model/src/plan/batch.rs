@@ -1,87 +1,92 @@
-//! Several actions on items in one transaction: each is planned by itself, and their steps are put together.
+//! Several actions on items in one transaction. Each is planned separately, and their steps are combined.
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::action::{Batch, Confirm, Place};
-use zooscope_protocol::{Action, Clause, Refusal, RefusalCode, Step, ZnodePath};
+use zooscope_protocol::action::{Batch, Confirmation, QueueEnd};
+use zooscope_protocol::{Action, PlanMessage, Refusal, Step, ZnodePath};
 
-use super::{Draft, plan};
-use crate::revision::Revision;
+use super::items::TakenPolicy;
+use super::{Draft, bad_request, draft, set_acl, subtree};
+use crate::state::ClusterState;
 
-pub(super) fn batch(now: &Revision, cluster: &str, actions: &[Action]) -> Result<Draft, Refusal> {
-    let first = actions.first().ok_or_else(|| bad("`actions` is empty"))?;
-    if actions.len() > Batch::MOST {
-        return Err(bad(&format!("`actions` is at most {}", Batch::MOST)));
+pub(super) fn batch(state: &ClusterState, cluster: &str, actions: &[Action]) -> Result<Draft, Refusal> {
+    if actions.len() > Batch::MAX_ACTIONS {
+        return Err(bad_request(format!("`actions` can have at most {} entries", Batch::MAX_ACTIONS)));
     }
-    let mut draft = Draft {
-        subject: ZnodePath::root(),
-        steps: Vec::new(),
-        guards: vec![Clause::new(
-            "each_as_seen",
-            "Each znode was created in the transaction, has the owner and the data version that the list of them says.",
-        )],
-        warnings: Vec::new(),
-        effects: Vec::new(),
-        confirm: Confirm { what: "how many".to_owned(), expected: actions.len().to_string() },
-        identities: Vec::new(),
-        excluded: Vec::new(),
+    actions.iter().try_for_each(check_action)?;
+    combine(actions, |action| draft(state, cluster, action, TakenPolicy::Refuse))
+}
+
+/// A part of the change of a subtree.
+pub(super) fn tree_part(state: &ClusterState, action: &Action) -> Result<Draft, Refusal> {
+    let Action::Batch(batch) = action else { return Err(bad_request("a subtree is changed in batches")) };
+    combine(&batch.actions, |action| match action {
+        Action::Delete(target) => subtree::delete_part(state, target),
+        Action::SetAcl(action) => set_acl::set_acl_part(state, action),
+        _ => Err(bad_request("only `delete` and `set_acl` change a subtree")),
+    })
+}
+
+fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>) -> Result<Draft, Refusal> {
+    let first = actions.first().ok_or_else(|| bad_request("`actions` must not be empty"))?;
+    let confirm = Confirmation { what: "how many".to_owned(), expected: actions.len().to_string() };
+    // ZooKeeper has no transactions for ACLs.
+    let is_transaction = !matches!(first, Action::SetAcl(_));
+    let guard = match is_transaction {
+        true => "Each znode has the listed czxid, owner and data version.",
+        false => "Each znode has the listed czxid and ACL version.",
     };
-    let mut seen = BTreeSet::new();
+    let mut draft = Draft {
+        guards: vec![PlanMessage::new("each_as_seen", guard)],
+        ..Draft::new(ZnodePath::root(), confirm)
+    };
+    let mut known = BTreeSet::new();
     for action in actions {
-        fits(action)?;
         if action.name() != first.name() {
-            return Err(bad("the `actions` are all of one `type`"));
+            return Err(bad_request("the `actions` must have the same `type`"));
         }
-        if action.target().is_none_or(|target| !seen.insert(target.path.clone())) {
-            return Err(bad("each of the `actions` is about another znode"));
+        if action.target().is_none_or(|target| !known.insert(target.path.clone())) {
+            return Err(bad_request("each of the `actions` must have a different znode"));
         }
-        let one = plan(now, cluster, action)?;
+        let plan = plan(action)?;
         if draft.identities.is_empty() {
-            draft.subject = one.subject.clone();
+            draft.subject = plan.subject.clone();
         }
-        while !one.subject.is_within(&draft.subject) {
+        while !plan.subject.is_within(&draft.subject) {
             draft.subject = draft.subject.parent().unwrap_or_else(ZnodePath::root);
         }
-        for step in one.steps {
-            let made = matches!(step, Step::Directory { .. }) && draft.steps.contains(&step);
-            if !made {
+        for step in plan.steps {
+            let is_known = matches!(step, Step::CreateDirectory { .. }) && draft.steps.contains(&step);
+            if !is_known {
                 draft.steps.push(step);
             }
         }
-        draft.identities.extend(one.identities);
-        add(&mut draft.warnings, one.warnings);
+        draft.identities.extend(plan.identities);
+        for warning in plan.warnings {
+            if !draft.warnings.iter().any(|known| known.code == warning.code) {
+                draft.warnings.push(warning);
+            }
+        }
     }
-    draft.effects.push(Clause::new(
-        "all_or_none",
-        format!("{} are done in one transaction, all of them or none.", actions.len()),
-    ));
+    if is_transaction {
+        draft.effects.push(PlanMessage::new(
+            "all_or_none",
+            format!("The {} actions are executed in one transaction: all of them or none.", actions.len()),
+        ));
+    }
     Ok(draft)
 }
 
-/// Whether an action may be one of several. Only one can be first in a queue.
-fn fits(action: &Action) -> Result<(), Refusal> {
+fn check_action(action: &Action) -> Result<(), Refusal> {
     match action {
-        Action::Requeue(requeue) if requeue.to == Place::Head => {
-            Err(bad("only one item can be the first of a queue; requeue them to the tail"))
+        Action::Requeue(requeue) if requeue.to == QueueEnd::Head => {
+            Err(bad_request("only one item can become the first of a queue; requeue the items to the tail"))
         }
         Action::Requeue(_)
         | Action::GiveBack(_)
         | Action::DeadLetter(_)
         | Action::Replay(_)
         | Action::Delete(_) => Ok(()),
-        other => Err(bad(&format!("`{}` is not done to several at once", other.name()))),
+        other => Err(bad_request(format!("`{}` cannot be part of a batch", other.name()))),
     }
-}
-
-/// Adds what is said of one of several, once for each code.
-fn add(clauses: &mut Vec<Clause>, more: Vec<Clause>) {
-    for clause in more {
-        if !clauses.iter().any(|known| known.code == clause.code) {
-            clauses.push(clause);
-        }
-    }
-}
-
-fn bad(detail: &str) -> Refusal {
-    Refusal::new(RefusalCode::BadRequest, detail)
 }

@@ -1,112 +1,175 @@
-//! Setting an item aside where no consumer looks.
-//!
-//! The item moves with its bytes and its ACL, and what is known of it (where it was, why, who, when) is kept in a znode of its own
-//! below it, all in one transaction. See `recipe/dead_letters.rs` for the layout.
+//! Dead letters: items that are moved to a directory where no consumer looks, and back. The layout is documented at
+//! `DEAD_LETTERS` in `recipes.rs`.
 
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::action::{Confirm, DeadLetter};
-use zooscope_protocol::{Clause, Letter, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath};
+use zooscope_protocol::action::DeadLetter;
+use zooscope_protocol::{
+    DeadLetterOrigin, PlanMessage, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
+};
 
-use super::items::{Found, Taken, not_item};
-use super::{Draft, guards, identity};
-use crate::census::{LETTER, is_uuid};
-use crate::revision::Revision;
+use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
+use super::{Draft, expected_znode, not_allowed, same_content};
+use crate::members::{DEAD_LETTER_PREFIX, is_uuid};
+use crate::state::ClusterState;
 use crate::tree::Znode;
 
 pub(super) fn dead_letter(
-    now: &Revision,
+    state: &ClusterState,
     action: &DeadLetter,
-    znode: &Znode,
-    taken: Taken,
+    taken: TakenPolicy,
 ) -> Result<Draft, Refusal> {
     let target = &action.target;
-    let found = Found::movable(now, target, znode)?;
-    found.idle(taken)?;
-    let directory = match &action.to {
-        Some(directory) => directory.clone(),
-        None => beside(&found.subject).ok_or_else(|| not_item(&target.path))?,
-    };
-    may_hold(now, &directory)?;
-    let named = |directory: &ZnodePath, name: &str| directory.child(name).map_err(|_| not_item(&target.path));
-    let letter = named(&directory, &letter_name(target))?;
-    if now.tree.get(&letter).is_some() {
-        let detail = format!("`{letter}` is there already; look at it, and delete it if it is of no use");
+    let item = QueuedItem::of(state, target)?;
+    item.check_movable()?;
+    item.check_not_taken(taken)?;
+    let not_item = || not_item(&target.path);
+    let directory = action.to.clone().or_else(|| default_directory(&item.queue_path)).ok_or_else(not_item)?;
+    check_directory(state, &directory)?;
+    let letter = directory.child(&letter_name(target)).map_err(|_| not_item())?;
+    if state.tree.get(&letter).is_some() {
+        let detail = format!("`{letter}` already exists; delete it if you do not need it");
         return Err(Refusal::new(RefusalCode::Exists, detail));
     }
-    let mut steps: Vec<Step> = found.tried(&found.item.name)?.into_iter().collect();
-    let origin = named(&letter, Letter::NAME)?;
-    let prefix = found.named(found.base()?)?;
-    steps
-        .extend(made(now, &directory).map(|path| Step::Directory { path, acl_of: found.fact.items.clone() }));
-    steps.push(Step::Rename { from: target.path.clone(), path: letter.clone() });
-    steps.push(Step::Origin { path: origin, of: target.path.clone(), queue: found.subject.clone(), prefix });
-    let mut guards = guards(target);
-    guards.extend(found.not_taken());
-    let size = found.item.size;
-    Ok(Draft {
-        steps,
-        guards,
-        warnings: found.in_flight_warnings(),
-        effects: vec![
-            Clause::new(
-                "set_aside",
-                format!("The item is at `{letter}`, and no consumer of the queue takes it."),
-            ),
-            Clause::new("same_content", format!("Its {size} bytes of data and its ACL stay as they are.")),
-            Clause::new(
-                "origin_kept",
-                "Where it was, your reason, who and when are kept beside it, and it can be put back from there.",
-            ),
-        ],
-        confirm: Confirm::name("the item's name", &found.item.name),
-        identities: vec![identity(&target.path, znode, None)],
-        excluded: Vec::new(),
-        subject: found.subject,
-    })
+    let mut draft = item.draft(target)?;
+    let missing = missing_directories(state, &directory);
+    draft.steps.extend(missing.map(|path| Step::CreateDirectory { path, acl_of: item.queue.items.clone() }));
+    draft.steps.push(Step::Rename { from: target.path.clone(), path: letter.clone() });
+    draft.steps.push(Step::CreateOrigin {
+        path: letter.child(DeadLetterOrigin::ZNODE_NAME).map_err(|_| not_item())?,
+        of: target.path.clone(),
+        queue: item.queue_path.clone(),
+        prefix: item.sibling_path(item.name_prefix()?)?,
+    });
+    draft.effects = vec![
+        PlanMessage::new(
+            "set_aside",
+            format!("The item moves to `{letter}`, where no consumer of the queue takes it."),
+        ),
+        same_content(item.item.size),
+        PlanMessage::new(
+            "origin_kept",
+            "Its path, your reason, your name and the time are stored beside it, and it can be returned from there.",
+        ),
+    ];
+    Ok(draft)
 }
 
-/// The directories to make, where they are not there: the one named, and those above it that are missing, the highest first. Each is
-/// a step of its own, since each is another znode that somebody may or may not make.
-fn made(now: &Revision, directory: &ZnodePath) -> impl Iterator<Item = ZnodePath> + use<> {
-    let above = std::iter::successors(directory.parent(), ZnodePath::parent);
-    let missing: Vec<_> = above.take_while(|path| now.tree.get(path).is_none()).collect();
+/// The directory and its ancestors that do not exist, the highest first. The directory itself is always included, because another client
+/// may delete it in the meantime.
+fn missing_directories(
+    state: &ClusterState,
+    directory: &ZnodePath,
+) -> impl Iterator<Item = ZnodePath> + use<> {
+    let ancestors = std::iter::successors(directory.parent(), ZnodePath::parent);
+    let missing: Vec<_> = ancestors.take_while(|path| state.tree.get(path).is_none()).collect();
     missing.into_iter().rev().chain([directory.clone()])
 }
 
-/// The directory beside a queue. A sharder takes every child of its directory for a shard, so that of a shard is beside all of them.
-fn beside(queue: &ZnodePath) -> Option<ZnodePath> {
-    let shard = queue.name().strip_prefix("queue-").is_some_and(is_uuid);
-    let queue = if shard { queue.parent()? } else { queue.clone() };
-    queue.parent()?.child(&format!("{}{}", queue.name(), Letter::DIRECTORY_SUFFIX)).ok()
+/// The directory beside a queue. Curator's `QueueSharder` takes every child of its directory for a shard, so the directory of a shard is
+/// beside that of all shards.
+fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
+    let is_shard = queue.name().strip_prefix("queue-").is_some_and(is_uuid);
+    let queue = if is_shard { queue.parent()? } else { queue.clone() };
+    queue.parent()?.child(&format!("{}{}", queue.name(), DeadLetterOrigin::DIRECTORY_SUFFIX)).ok()
 }
 
-/// Refuses a directory in which something else would be harmed.
-fn may_hold(now: &Revision, directory: &ZnodePath) -> Result<(), Refusal> {
-    let refuse = |detail: String| Err(Refusal::new(RefusalCode::NotAllowed, detail));
-    let reserved = ["/zookeeper", "/zooscope"]
+/// Refuses a directory in which dead letters would do harm.
+fn check_directory(state: &ClusterState, directory: &ZnodePath) -> Result<(), Refusal> {
+    let is_reserved = ["/zookeeper", "/zooscope"]
         .into_iter()
         .any(|path| ZnodePath::parse(path).is_ok_and(|path| directory.is_within(&path)));
-    if reserved || directory.parent().is_none() {
-        return refuse(format!(
-            "nothing is set aside at `{directory}`; name another directory in `[[dead_letter]]`"
-        ));
+    if is_reserved || directory.parent().is_none() {
+        return Err(not_allowed(format!(
+            "`{directory}` cannot contain dead letters; name another directory in `[[dead_letter]]`"
+        )));
     }
-    let is = |path: &ZnodePath| {
-        let queue = now.queue(path).map(|fact| fact.kind != QueueKind::DeadLetter);
-        queue.unwrap_or(now.catalog.locks.contains_key(path))
+    let is_used = |path: &ZnodePath| match state.queue(path) {
+        Some(queue) => queue.kind != QueueKind::DeadLetter,
+        None => state.catalog.locks.contains_key(path),
     };
-    let above = std::iter::successors(Some(directory.clone()), ZnodePath::parent);
-    match above.into_iter().find(is) {
+    match std::iter::successors(Some(directory.clone()), ZnodePath::parent).find(is_used) {
         None => Ok(()),
-        Some(path) => refuse(format!(
-            "`{path}` is a lock or a queue, and its clients would stumble over what is set aside in it; name another directory for this queue \
-             in `[[dead_letter]]` of the configuration"
-        )),
+        Some(path) => Err(not_allowed(format!(
+            "`{path}` is a lock or a queue, and dead letters in it would disturb its clients; name another directory for this queue in \
+             `[[dead_letter]]` of the configuration"
+        ))),
     }
 }
 
-/// The name under which an item is set aside: items that one transaction created have the same czxid, but not the same path.
+/// Items that were created in one transaction have the same czxid, but not the same path.
 fn letter_name(target: &Target) -> String {
     let hash = hex::encode(&Sha256::digest(target.path.as_str())[..4]);
-    format!("{LETTER}{hash}-{:019}", target.czxid.0)
+    format!("{DEAD_LETTER_PREFIX}{hash}-{:019}", target.czxid.0)
+}
+
+/// Returns a dead letter to the tail of its queue.
+pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
+    let item = QueuedItem::of(state, target)?;
+    let (origin_path, origin_znode) = origin_znode(&item)?;
+    check_size(item.znode)?;
+    let origin = item.item.dead_letter_origin.as_ref().ok_or_else(|| {
+        not_allowed(
+            "the origin of the item cannot be read, so the item cannot be returned automatically; add its data as a new item, and delete \
+             this one",
+        )
+    })?;
+    check_origin(state, origin)?;
+    let directory = origin.prefix.parent().unwrap_or_else(ZnodePath::root);
+    let mut draft = item.draft(target)?;
+    draft.steps.extend([
+        Step::Delete { path: origin_path.clone(), version: origin_znode.stat().version },
+        Step::Move { from: target.path.clone(), prefix: origin.prefix.clone() },
+    ]);
+    let sentence = format!(
+        "A consumer processes the item again. It was moved here because: {}. Make sure that this cause was removed.",
+        origin.reason
+    );
+    draft.warnings.push(PlanMessage::new("handled_again", sentence));
+    let sentence = format!("The item goes to the tail of `{directory}`, with a new number.");
+    draft.effects = vec![PlanMessage::new("goes_to_tail", sentence), same_content(item.item.size)];
+    draft.identities.push(expected_znode(&origin_path, origin_znode, None));
+    Ok(draft)
+}
+
+/// Refuses an origin to which the item cannot return. The origin is not trusted, because any client may have written it.
+fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), Refusal> {
+    let DeadLetterOrigin { queue: queue_path, origin, prefix, .. } = origin;
+    let is_part =
+        |directory: &ZnodePath| directory == queue_path || directory.parent().as_ref() == Some(queue_path);
+    let directory = prefix.parent().filter(|directory| {
+        is_part(directory)
+            && origin.parent().as_ref() == Some(directory)
+            && origin.name().starts_with(prefix.name())
+    });
+    let Some(directory) = directory else {
+        return Err(not_allowed(
+            "the origin of the item was not written by this console; add its data as a new item, and delete this one",
+        ));
+    };
+    let Some(znode) = state.tree.get(&directory) else {
+        return Err(not_allowed(format!(
+            "the item came from `{directory}`, which no longer exists; create the queue first"
+        )));
+    };
+    let is_lock = state.lock(queue_path).is_some() || state.lock(&directory).is_some();
+    match state.queue(queue_path) {
+        Some(queue) if queue.items == directory && queue.kind != QueueKind::DeadLetter => {
+            check_allowed(queue_path, queue)
+        }
+        // The item came from this empty directory, so it is a queue, unless it is known as a lock.
+        None if znode.child_count() == 0 && znode.stat().owner().is_none() && !is_lock => Ok(()),
+        _ => Err(not_allowed(format!("`{queue_path}` is no longer the queue from which the item came"))),
+    }
+}
+
+/// The znode below a dead letter that stores its origin. Refuses a dead letter that has anything else below it.
+pub(super) fn origin_znode<'a>(item: &QueuedItem<'a>) -> Result<(ZnodePath, &'a Znode), Refusal> {
+    let origin = item.znode.child(DeadLetterOrigin::ZNODE_NAME);
+    let origin = origin.filter(|origin| origin.child_count() == 0 && item.is_dead_letter());
+    match (origin, item.znode.child_count(), item.item.path.child(DeadLetterOrigin::ZNODE_NAME)) {
+        (Some(origin), 1, Ok(path)) => Ok((path, origin)),
+        _ => Err(not_allowed(
+            "only dead letters of this console can be returned, with `origin` and nothing else below them",
+        )),
+    }
 }

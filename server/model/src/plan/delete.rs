@@ -1,47 +1,38 @@
-//! Deleting an item for good, where it waits or where it was set aside.
+//! Deleting an item, a dead letter, or any other znode without children.
 
-use zooscope_protocol::action::Confirm;
-use zooscope_protocol::{Clause, Refusal, Step, Target};
+use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step, Target};
 
-use super::items::{Found, Taken};
-use super::replay::origin;
-use super::{Draft, guards, identity};
-use crate::revision::Revision;
-use crate::tree::Znode;
+use super::dead_letter::origin_znode;
+use super::items::{QueuedItem, TakenPolicy};
+use super::{Draft, expected_znode, subtree};
+use crate::state::ClusterState;
 
-/// Deletes an item.
-pub(super) fn delete(now: &Revision, target: &Target, znode: &Znode, taken: Taken) -> Result<Draft, Refusal> {
-    let found = Found::of(now, target)?;
-    let mut identities = vec![identity(&target.path, znode, None)];
-    let mut steps = Vec::new();
-    if found.is_letter() {
-        if let Ok((origin, path)) = origin(&found, znode) {
-            steps.push(Step::Delete { path: path.clone(), version: origin.stat().version });
-            identities.push(identity(&path, origin, None));
-        } else if znode.child_count() > 0 {
-            origin(&found, znode)?;
+pub(super) fn delete(state: &ClusterState, target: &Target, taken: TakenPolicy) -> Result<Draft, Refusal> {
+    let item = match QueuedItem::of(state, target) {
+        // It is not an item, or the console does not act on its queue.
+        Err(Refusal { code: RefusalCode::NotItem | RefusalCode::NotAllowed, .. }) => {
+            return subtree::delete(state, target);
         }
-    } else {
-        Found::movable(now, target, znode)?;
-        found.idle(taken)?;
-        steps.extend(found.tried(&found.item.name)?);
+        item => item?,
+    };
+    if !item.is_dead_letter() {
+        item.check_movable()?;
+        item.check_not_taken(taken)?;
     }
-    steps.push(Step::Delete { path: target.path.clone(), version: target.version });
-    let mut guards = guards(target);
-    guards.extend(found.not_taken().filter(|_| !found.is_letter()));
-    let mut effects = vec![Clause::new("is_gone", "The item is gone, and no consumer takes it.")];
-    effects.push(Clause::new(
-        "can_be_restored",
-        "Its data and its ACL are kept with the audit log before it is deleted, and can be restored from there.",
-    ));
-    Ok(Draft {
-        steps,
-        guards,
-        warnings: found.in_flight_warnings(),
-        effects,
-        confirm: Confirm::name("the item's name", &found.item.name),
-        identities,
-        excluded: Vec::new(),
-        subject: found.subject,
-    })
+    let mut draft = item.draft(target)?;
+    // Only dead letters can have a child.
+    if item.znode.child_count() > 0 {
+        let (path, origin) = origin_znode(&item)?;
+        draft.identities.push(expected_znode(&path, origin, None));
+        draft.steps.push(Step::Delete { path, version: origin.stat().version });
+    }
+    draft.steps.push(Step::Delete { path: target.path.clone(), version: target.version });
+    draft.effects = vec![
+        PlanMessage::new("is_gone", "The item is deleted, and no consumer takes it."),
+        PlanMessage::new(
+            "can_be_restored",
+            "Its data and its ACL are stored with the audit log first, and can be restored from there.",
+        ),
+    ];
+    Ok(draft)
 }

@@ -1,181 +1,155 @@
-//! Releasing everything that one session holds, in one transaction: what a client that hangs keeps from others goes to them,
-//! and the session lives on.
+//! Releasing everything that one session holds, in one transaction. The session itself stays open.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zooscope_protocol::action::{Confirm, Excluded, Owner};
-use zooscope_protocol::{Clause, Member, Refusal, RefusalCode, SessionId, Step, ZnodePath};
+use zooscope_protocol::action::{Confirmation, ExcludedZnode, SessionTarget};
+use zooscope_protocol::{Member, MemberState, PlanMessage, Refusal, RefusalCode, SessionId, Step, ZnodePath};
 
-use super::aftermath;
-use super::holding::{Holding, lock_of};
-use super::release::{steps, warnings};
-use super::{Draft, identity};
-use crate::recipe::Site;
-use crate::revision::Revision;
+use super::Draft;
+use super::holder::LockMember;
+use super::release::{effects, warnings};
+use crate::state::ClusterState;
 
-/// So many of a session's znodes are looked at.
-const LOOK: usize = 10_000;
-/// So many holdings are released at once: more than that nobody reads.
-const MOST: usize = 1_000;
-/// So many bytes one transaction may have, with room for what frames it: ZooKeeper takes 1 MiB.
-const MAX_BYTES: usize = 1024 * 1024 - 16 * 1024;
-/// What one write of a transaction takes besides its path, in bytes.
-const OVERHEAD: usize = 32;
-/// So many locks are told of one by one.
-const TOLD: usize = 50;
+#[derive(Default)]
+struct SessionHoldings<'a> {
+    releasable: Vec<(Vec<Step>, LockMember<'a>)>,
+    excluded: Vec<ExcludedZnode>,
+}
 
-pub(super) fn evict(now: &Revision, owner: &Owner) -> Result<Draft, Refusal> {
-    let session = owner.session;
-    let mut held = Held::default();
-    for (_, path) in now.catalog.sessions.owned_by(session).take(LOOK) {
-        // A waiter, a member of a group or a znode of something else is not held, so nothing is left out with it.
-        if !holds(now, path) {
-            continue;
-        }
-        let holding = Holding::at(now, path).and_then(|holding| {
-            holding.may_be_deleted(now)?;
-            Ok((steps(now, &holding)?, holding))
+pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draft, Refusal> {
+    const MAX_ZNODES: usize = 10_000;
+    let mut holdings = SessionHoldings::default();
+    let owned = state.catalog.ephemerals.owned_by(target.session).take(MAX_ZNODES);
+    // Waiters and members of groups hold nothing.
+    let holds = |path: &&ZnodePath| {
+        LockMember::at(state, path).is_some_and(|own| own.member.state == MemberState::Holding)
+    };
+    for path in owned.map(|(_, path)| path).filter(holds) {
+        let holder = LockMember::holder(state, path).and_then(|holder| {
+            holder.check_deletable(state)?;
+            Ok((holder.delete_steps(state)?, holder))
         });
-        match holding {
-            Ok(found) => held.may.push(found),
-            Err(Refusal { code, detail }) => held.left.push(Excluded { path: path.clone(), code, detail }),
+        match holder {
+            Ok(holder) => holdings.releasable.push(holder),
+            Err(Refusal { code, detail }) => {
+                holdings.excluded.push(ExcludedZnode { path: path.clone(), code, detail });
+            }
         }
     }
-    held.check(session)?;
-    Ok(held.draft(now, session))
+    holdings.check(target.session)?;
+    Ok(holdings.draft(state, target.session))
 }
 
-/// Whether a znode holds something, whatever may be done about it.
-fn holds(now: &Revision, path: &ZnodePath) -> bool {
-    use zooscope_protocol::MemberState::Holding;
-    let Some((lock, fact)) = lock_of(now, path) else { return false };
-    let site = Site::at(&now.tree, &now.catalog.censuses, &lock);
-    let member = site.and_then(|site| fact.line.member(&site, path));
-    member.is_some_and(|member| member.state == Holding)
-}
-
-/// What a session holds.
-#[derive(Default)]
-struct Held<'a> {
-    may: Vec<(Vec<Step>, Holding<'a>)>,
-    left: Vec<Excluded>,
-}
-
-impl Held<'_> {
+impl SessionHoldings<'_> {
     fn check(&self, session: SessionId) -> Result<(), Refusal> {
-        let Some(first) = self.may.first() else {
-            return Err(match self.left.as_slice() {
+        /// An operator cannot review more.
+        const MAX_HOLDERS: usize = 1_000;
+        /// ZooKeeper accepts 1 MiB, including the framing.
+        const MAX_BYTES: usize = 1024 * 1024 - 16 * 1024;
+        let Some((_, first)) = self.releasable.first() else {
+            return Err(match self.excluded.as_slice() {
                 [] => Refusal::new(
                     RefusalCode::NotHolder,
-                    format!(
-                        "session {session} holds nothing that was recognised; there is nothing to release"
-                    ),
+                    format!("session {session} holds no known lock; there is nothing to release"),
                 ),
                 [only] => Refusal::new(only.code, format!("`{}`: {}", only.path, only.detail)),
-                [one, rest @ ..] => Refusal::new(
-                    one.code,
+                [first, rest @ ..] => Refusal::new(
+                    first.code,
                     format!(
                         "nothing that session {session} holds may be released. `{}`: {}; and {} more",
-                        one.path,
-                        one.detail,
+                        first.path,
+                        first.detail,
                         rest.len()
                     ),
                 ),
             });
         };
-        let bytes: usize = self.may.iter().flat_map(|(steps, _)| steps).map(bytes).sum();
-        if self.may.len() > MOST || bytes > MAX_BYTES {
+        let bytes: usize = self.releasable.iter().flat_map(|(steps, _)| steps).map(step_bytes).sum();
+        if self.releasable.len() > MAX_HOLDERS || bytes > MAX_BYTES {
             let detail = format!(
-                "session {session} holds {} locks and leases that may be released, more than one transaction carries. Stop its client, which \
-                 releases them all, or release them one by one, `{}` first",
-                self.may.len(),
-                first.1.member.path,
+                "session {session} holds {} locks and leases that may be released, which are too many for one transaction. Stop its client, \
+                 which releases them all, or release them one by one, `{}` first",
+                self.releasable.len(),
+                first.member.path,
             );
             return Err(Refusal::new(RefusalCode::DataTooLarge, detail));
         }
         Ok(())
     }
 
-    fn draft(self, now: &Revision, session: SessionId) -> Draft {
-        let mut by_lock: BTreeMap<&ZnodePath, Vec<&Holding<'_>>> = BTreeMap::new();
-        for (_, holding) in &self.may {
-            by_lock.entry(&holding.lock).or_default().push(holding);
+    fn draft(self, state: &ClusterState, session: SessionId) -> Draft {
+        const MAX_DESCRIBED: usize = 50;
+        let mut by_lock: BTreeMap<&ZnodePath, Vec<&LockMember<'_>>> = BTreeMap::new();
+        for (_, holder) in &self.releasable {
+            by_lock.entry(&holder.lock_path).or_default().push(holder);
         }
-        let subject = by_lock.keys().next().map_or_else(ZnodePath::root, |lock| (*lock).clone());
-        let mut effects = Vec::new();
-        for (lock, holdings) in by_lock.iter().take(TOLD) {
-            let gone: Vec<Member> = holdings.iter().map(|holding| holding.member.clone()).collect();
-            let Some(fact) = holdings.first().map(|holding| holding.fact) else { continue };
-            let told = aftermath::of(now, lock, fact, &gone);
-            let told = told.into_iter().filter(|clause| clause.code != "session_lives");
-            effects.extend(
-                told.map(|clause| Clause::new(&clause.code, format!("At `{lock}`: {}", clause.sentence))),
+        let subject = by_lock.keys().next().map_or_else(ZnodePath::root, |path| (*path).clone());
+        let mut all_effects = Vec::new();
+        for (path, holders) in by_lock.iter().take(MAX_DESCRIBED) {
+            let released: Vec<Member> = holders.iter().map(|holder| holder.member.clone()).collect();
+            let effects = effects(state, path, holders[0].lock, &released).into_iter();
+            all_effects.extend(
+                effects.filter(|effect| effect.code != "session_lives").map(|effect| {
+                    PlanMessage::new(&effect.code, format!("At `{path}`: {}", effect.sentence))
+                }),
             );
         }
-        if by_lock.len() > TOLD {
-            let sentence =
-                format!("At {} more locks the next client in line gets the lock.", by_lock.len() - TOLD);
-            effects.push(Clause::new("more_locks", sentence));
+        if by_lock.len() > MAX_DESCRIBED {
+            let others = by_lock.len() - MAX_DESCRIBED;
+            let sentence = format!("At {others} more locks, the next waiter gets the lock.");
+            all_effects.push(PlanMessage::new("more_locks", sentence));
         }
-        effects
-            .push(Clause::new("session_lives", "The session stays open, with its other znodes and waits."));
-        let mut warned = BTreeSet::new();
-        let warnings = self.may.iter().flat_map(|(_, holding)| warnings(now, holding));
-        let mut warnings: Vec<Clause> =
-            warnings.filter(|clause| warned.insert(clause.sentence.clone())).collect();
-        if !self.left.is_empty() {
+        all_effects.push(PlanMessage::new(
+            "session_lives",
+            "The session stays open, with its other znodes and waits.",
+        ));
+        let mut known = BTreeSet::new();
+        let warnings = self.releasable.iter().flat_map(|(_, holder)| warnings(state, holder));
+        let mut warnings: Vec<PlanMessage> =
+            warnings.filter(|warning| known.insert(warning.sentence.clone())).collect();
+        if !self.excluded.is_empty() {
             let sentence =
-                format!("{} of its locks are not released. The reasons are listed.", self.left.len());
-            warnings.push(Clause::new("left_alone", sentence));
+                format!("{} of its locks are not released. The reasons are listed.", self.excluded.len());
+            warnings.push(PlanMessage::new("left_alone", sentence));
         }
-        let identities = self.may.iter().map(|(_, holding)| {
-            identity(&holding.member.path, holding.znode, holding.member.identity.clone())
-        });
+        let identities = self.releasable.iter().map(|(_, holder)| holder.expected_znode());
+        let confirm =
+            Confirmation { what: "the last 8 digits of the session".to_owned(), expected: session.last8() };
         Draft {
             identities: identities.collect(),
-            steps: once(self.may.iter().flat_map(|(steps, _)| steps)),
+            steps: transaction(self.releasable.iter().flat_map(|(steps, _)| steps)),
             guards: vec![
-                Clause::new(
+                PlanMessage::new(
                     "same_znodes",
                     format!(
-                        "Each znode has the czxid and the version that are told, and its owner is session {session}."
+                        "Each znode has the listed czxid and version, and its owner is session {session}."
                     ),
                 ),
-                Clause::new("still_holder", "The session holds with each of them."),
-                Clause::new(
+                PlanMessage::new("still_holder", "The session holds with each of them."),
+                PlanMessage::new(
                     "all_or_none",
-                    "All are released in one transaction; if one is not what was seen, none is.",
+                    "All are released in one transaction. If one of them has changed, none is released.",
                 ),
             ],
             warnings,
-            effects,
-            confirm: Confirm {
-                what: "the last 8 digits of the session".to_owned(),
-                expected: session.last8(),
-            },
-            excluded: self.left,
-            subject,
+            effects: all_effects,
+            excluded: self.excluded,
+            ..Draft::new(subject, confirm)
         }
     }
 }
 
-/// What is done before the transaction first, and a parent pinned once.
-fn once<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<Step> {
-    let (mut before, mut within) = (Vec::new(), Vec::new());
+/// The steps in order: first those that precede the transaction, with each parent pinned once.
+fn transaction<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<Step> {
     let mut pinned = BTreeSet::new();
-    for step in steps {
-        match step {
-            Step::Pin { path, .. } if !pinned.insert(path) => {}
-            Step::Pin { .. } | Step::Touch { .. } => before.push(step.clone()),
-            _ => within.push(step.clone()),
-        }
-    }
-    before.append(&mut within);
-    before
+    let steps = steps.filter(|step| !matches!(step, Step::Pin { path, .. } if !pinned.insert(path.clone())));
+    let mut steps: Vec<Step> = steps.cloned().collect();
+    steps.sort_by_key(|step| !matches!(step, Step::Pin { .. } | Step::Touch { .. }));
+    steps
 }
 
-/// What a step takes of its transaction, in bytes.
-fn bytes(step: &Step) -> usize {
+fn step_bytes(step: &Step) -> usize {
+    const OVERHEAD: usize = 32;
     match step {
         Step::Pin { path, .. } | Step::Delete { path, .. } => path.as_str().len() + OVERHEAD,
         _ => 0,

@@ -1,156 +1,146 @@
-//! Giving back what a consumer has taken: its mark is deleted, and the item is free for others.
+//! Returning an item that a consumer has taken: its mark is deleted, so that others can take the item.
 //!
-//! Whether the consumer still works on the item is not to be read from the tree: as long as its session lives, it may. So this is
-//! done only where the servers say that the session has no connection any more, or by force. A mark has a fixed name and may be
-//! another consumer's by the time it is deleted, so it is touched first: nobody watches its data.
+//! The tree does not show whether the consumer is still processing the item, so this is allowed only if the servers report that its session
+//! has no connection, or by force. Another consumer may create a mark with the same name, so the mark's own data is written back to it
+//! first to detect a change. No client watches that data.
 
-use zooscope_protocol::action::{Confirm, GiveBack, Return};
-use zooscope_protocol::{Clause, Refusal, RefusalCode, SessionId, Step};
+use zooscope_protocol::action::{Confirmation, GiveBack, ReturnPosition};
+use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, SessionId, Step};
 
-use super::items::Found;
-use super::{Draft, guards, identity, place};
-use crate::revision::Revision;
-use crate::tree::Znode;
+use super::items::{QueuedItem, not_item};
+use super::{Draft, age_resets, expected_znode, identity_guards, item_name, not_allowed, same_content};
+use crate::state::ClusterState;
 
-/// What the servers say of sessions is believed for so long, in milliseconds.
-const FRESH_MS: u64 = 15_000;
-
-pub(super) fn give_back(now: &Revision, action: &GiveBack, znode: &Znode) -> Result<Draft, Refusal> {
+pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft, Refusal> {
     let target = &action.target;
-    let found = Found::movable(now, target, znode)?;
-    if found.fact.taken.is_none() {
-        let detail = "consumers of this queue leave no mark at what they have taken: they delete an item before they work on it, so \
-                      there is nothing to give back. Put the item in again if it was lost";
-        return Err(Refusal::new(RefusalCode::NotAllowed, detail));
+    let item = QueuedItem::of(state, target)?;
+    item.check_movable()?;
+    if item.queue.taken.is_none() {
+        return Err(not_allowed(
+            "consumers of this queue do not mark the items that they have taken: they delete an item before they process it, so there is \
+             nothing to return. Add the item again if it was lost",
+        ));
     }
-    let Some((mark, session)) = found.items.taken(&found.item.name) else {
-        let detail = "no consumer has taken the item; it is free already";
-        return Err(Refusal::new(RefusalCode::NotTaken, detail));
+    let Some((mark, session)) = item.items.taken(&item.item.name) else {
+        return Err(Refusal::new(
+            RefusalCode::NotTaken,
+            "no consumer has taken the item, so it is already available",
+        ));
     };
-    let taken = now.tree.get(&mark).ok_or_else(|| super::items::not_item(&target.path))?;
-    let gone = gone(now, session);
-    if !gone && !action.force {
-        return Err(alive(now, session));
+    let mark_znode = state.tree.get(&mark).ok_or_else(|| not_item(&target.path))?;
+    let is_disconnected = is_disconnected(state, session);
+    if !is_disconnected && !action.force {
+        return Err(owner_alive(state, session));
     }
-    let version = taken.stat().version;
-    let mut steps = vec![Step::Touch { path: mark.clone(), version }];
-    match action.to {
-        Return::Same => steps.push(Step::Check { path: target.path.clone(), version: target.version }),
-        Return::Tail => {
-            let prefix = place::tail(&found, None, None, now.at)?;
-            steps.push(Step::Move { from: target.path.clone(), prefix });
+    let version = mark_znode.stat().version;
+    let keep_or_move = match action.to {
+        ReturnPosition::Same => Step::Check { path: target.path.clone(), version: target.version },
+        ReturnPosition::Tail => {
+            let prefix = item_name::tail_prefix(&item, None, None, state.at)?;
+            Step::Move { from: target.path.clone(), prefix }
         }
-    }
-    steps.push(Step::Delete { path: mark.clone(), version });
-    let mut guards = guards(target);
-    guards.push(Clause::new("same_mark", {
-        let owner = session.map_or_else(|| "nobody".to_owned(), |session| format!("session {session}"));
-        format!("Its mark `{mark}` was made by {owner} in transaction {}.", taken.stat().czxid)
-    }));
-    guards.push(Clause::new(
-        "touched",
-        "The mark's own data is written back to it first, and the stat that comes back is compared with what was seen.",
+    };
+    let mut guards = identity_guards(target);
+    let owner = session.map_or_else(|| "nobody".to_owned(), |session| format!("session {session}"));
+    guards.push(PlanMessage::new(
+        "same_mark",
+        format!("Its mark `{mark}` was created by {owner} in transaction {}.", mark_znode.stat().czxid),
     ));
-    if gone && !action.force {
-        guards.push(Clause::new(
+    guards.push(PlanMessage::new(
+        "touched",
+        "The mark's own data is written back to it first, and the returned stat is compared with what was seen.",
+    ));
+    if is_disconnected && !action.force {
+        guards.push(PlanMessage::new(
             "owner_gone",
             "The session that has taken it has no connection to any server.",
         ));
     }
+    let confirm = match session {
+        Some(session) => Confirmation {
+            what: "the last 8 digits of the session that has taken it".to_owned(),
+            expected: session.last8(),
+        },
+        None => Confirmation::by_name("the item's name", &item.item.name),
+    };
+    let (code, effect) = match action.to {
+        ReturnPosition::Same => ("given_back", "The item becomes available at its current position."),
+        ReturnPosition::Tail => {
+            ("goes_to_tail", "The item becomes available at the tail, with a new number.")
+        }
+    };
     Ok(Draft {
-        steps,
+        steps: vec![
+            Step::Touch { path: mark.clone(), version },
+            keep_or_move,
+            Step::Delete { path: mark.clone(), version },
+        ],
         guards,
-        warnings: warnings(&found, action, gone),
-        effects: effects(&found, action),
-        confirm: confirm(&found, session),
-        identities: vec![identity(&target.path, znode, None), identity(&mark, taken, None)],
-        excluded: Vec::new(),
-        subject: found.subject,
+        warnings: warnings(&item, action, is_disconnected),
+        effects: vec![PlanMessage::new(code, effect), same_content(item.item.size)],
+        identities: vec![
+            expected_znode(&target.path, item.znode, None),
+            expected_znode(&mark, mark_znode, None),
+        ],
+        ..Draft::new(item.queue_path, confirm)
     })
 }
 
-/// Whether the servers say that nobody is behind the mark any more.
-fn gone(now: &Revision, session: Option<SessionId>) -> bool {
-    // A mark that no session owns tells nothing of whoever made it.
-    let Some(session) = session else { return false };
-    let fresh = now.roster.at.millis_until(now.at) <= FRESH_MS;
-    fresh && now.roster.peer(session).is_some_and(|peer| peer.connected == Some(false))
+/// Whether the servers report that the owner of a mark has no connection. The owner of a persistent mark is unknown.
+fn is_disconnected(state: &ClusterState, session: Option<SessionId>) -> bool {
+    const MAX_REPORT_AGE_MS: u64 = 15_000;
+    let client = session.and_then(|session| state.session_report.clients.get(&session));
+    state.session_report.at.millis_until(state.at) <= MAX_REPORT_AGE_MS
+        && client.is_some_and(|client| client.connected == Some(false))
 }
 
-fn alive(now: &Revision, session: Option<SessionId>) -> Refusal {
+fn owner_alive(state: &ClusterState, session: Option<SessionId>) -> Refusal {
     let Some(session) = session else {
-        let detail = "the item's mark is persistent: no session owns it, so nothing tells whether its maker still works on the item. Find out who \
-                      made it; or use force, if being worked on twice does no harm";
+        let detail = "the item's mark is persistent, so the console cannot tell whether a consumer is still processing the item. Find out \
+                      who created the mark, or use force if processing the item twice does no harm";
         return Refusal::new(RefusalCode::OwnerAlive, detail);
     };
-    let connected = now.roster.peer(session).and_then(|peer| peer.connected);
-    let how = if connected == Some(true) {
+    let client = state.session_report.clients.get(&session);
+    let connection = if client.and_then(|client| client.connected) == Some(true) {
         "which is connected"
     } else {
-        "and not every server tells whether it is still connected"
+        "and not every server reports whether it is still connected"
     };
     let detail = format!(
-        "the item is taken by session {session}, {how}: given back now it would be worked on twice. Stop that consumer, or wait for its session to \
-         end, and the item is free; or use force, if being worked on twice does no harm"
+        "the item is taken by session {session}, {connection}: if it were returned now, it would be processed twice. Stop that consumer, \
+         or wait until its session ends. Use force only if processing the item twice does no harm"
     );
     Refusal::new(RefusalCode::OwnerAlive, detail)
 }
 
-fn warnings(found: &Found<'_>, action: &GiveBack, gone: bool) -> Vec<Clause> {
-    let kazoo = found.fact.names.contains(&"kazoo.LockingQueue");
-    let mut warnings = vec![Clause::new(
-        "worked_on_twice",
-        if gone {
-            "The consumer has lost its connection, not its life: if it goes on with the item, the item is worked on twice."
-        } else {
-            "The consumer is not told and goes on with the item, while another takes it: the item is worked on twice."
-        },
-    )];
-    let told = match (kazoo, action.to) {
-        (true, Return::Same) => {
-            "What the old consumer of kazoo sees: `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once \
-             another has taken the item, and its `get()` returns the same item again and again until it releases it."
+fn warnings(item: &QueuedItem<'_>, action: &GiveBack, is_disconnected: bool) -> Vec<PlanMessage> {
+    let is_kazoo = item.queue.recipe.names.contains(&"kazoo.LockingQueue");
+    let processed_twice = if is_disconnected {
+        "The consumer has lost its connection but may still run. If it continues with the item, the item is processed twice."
+    } else {
+        "The consumer is not notified and continues with the item while another one takes it, so the item is processed twice."
+    };
+    let old_consumer = match (is_kazoo, action.to) {
+        (true, ReturnPosition::Same) => {
+            "What the old consumer of kazoo sees: `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once another one \
+             has taken the item, and its `get()` returns the same item again and again until it releases it."
         }
-        (true, Return::Tail) => {
-            "What the old consumer of kazoo sees: `consume()` raises NoNodeError, and its `get()` returns the old item again and again \
-             until it releases it."
+        (true, ReturnPosition::Tail) => {
+            "What the old consumer of kazoo sees: `consume()` raises NoNodeError, and its `get()` returns the old item again and again until it \
+             releases it."
         }
         (false, _) => {
-            "What the old consumer of Curator sees: nothing. Both end without an error, and a consumer that runs looks for items again \
-             only when the queue's children change."
+            "What the old consumer of Curator sees: nothing. Both end without an error, and a running consumer looks for items again only when the \
+             queue's children change."
         }
     };
-    warnings.push(Clause::new("old_consumer", told));
-    warnings
-        .push(Clause::new("no_undo", "This cannot be undone: a mark belongs to the session that made it."));
-    if action.to == Return::Tail {
-        let sentence =
-            "The new znode has a new number and a new time of creation: the item's age begins anew.";
-        warnings.push(Clause::new("age_resets", sentence));
+    let mut warnings = vec![
+        PlanMessage::new("worked_on_twice", processed_twice),
+        PlanMessage::new("old_consumer", old_consumer),
+        PlanMessage::new("no_undo", "This cannot be undone: a mark belongs to the session that created it."),
+    ];
+    if action.to == ReturnPosition::Tail {
+        warnings.push(age_resets());
     }
     warnings
-}
-
-fn effects(found: &Found<'_>, action: &GiveBack) -> Vec<Clause> {
-    let size = found.item.size;
-    let goes = match action.to {
-        Return::Same => Clause::new(
-            "given_back",
-            "The item is free, where it stands: the next consumer that looks takes it.",
-        ),
-        Return::Tail => {
-            Clause::new("goes_to_tail", "The item is free, and goes to the tail with a new number.")
-        }
-    };
-    vec![goes, Clause::new("same_content", format!("Its {size} bytes of data and its ACL stay as they are."))]
-}
-
-fn confirm(found: &Found<'_>, session: Option<SessionId>) -> Confirm {
-    match session {
-        Some(session) => Confirm {
-            what: "the last 8 digits of the session that has taken it".to_owned(),
-            expected: session.last8(),
-        },
-        None => Confirm::name("the item's name", &found.item.name),
-    }
 }

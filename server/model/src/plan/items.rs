@@ -1,170 +1,179 @@
-//! What all actions on an item share: the queue that it is in, whether it may be moved, whether a consumer has it.
+//! The checks that all actions on queue items share.
 
-use zooscope_protocol::{Clause, Confidence, Item, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath};
+use zooscope_protocol::action::Confirmation;
+use zooscope_protocol::{
+    Confidence, Item, PlanMessage, QueueKind, Refusal, RefusalCode, Step, Target, ZnodePath,
+};
 
-use crate::census::sequence;
-use crate::queue::Items;
-use crate::recipe::QueueFact;
-use crate::revision::Revision;
+use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed};
+use crate::members::sequence;
+use crate::queue_items::QueueItems;
+use crate::recipes::DetectedQueue;
+use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// The most data of an item that one transaction carries, in bytes: ZooKeeper's 1 MiB less what the rest takes.
-pub(super) const MAX_DATA: i32 = 1024 * 1024 - 4 * 1024;
-
-/// What becomes of an action on an item that a consumer has taken.
+/// What happens to an action on an item that a consumer has taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Taken {
-    /// It is refused.
+pub(super) enum TakenPolicy {
     Refuse,
-    /// It is planned, and done in the next moment in which no consumer has the item.
+    /// It is planned, and executed as soon as no consumer has the item.
     Wait,
 }
 
-/// An item with its queue.
-pub(super) struct Found<'a> {
-    pub(super) subject: ZnodePath,
-    pub(super) fact: &'a QueueFact,
-    pub(super) items: Items<'a>,
+pub(super) struct QueuedItem<'a> {
+    pub(super) queue_path: ZnodePath,
+    pub(super) queue: &'a DetectedQueue,
+    pub(super) items: QueueItems<'a>,
     pub(super) item: Item,
+    pub(super) znode: &'a Znode,
 }
 
-impl<'a> Found<'a> {
-    /// The item that a target names. Errors: it is none, or its queue is one that is left alone.
-    pub(super) fn of(now: &'a Revision, target: &Target) -> Result<Self, Refusal> {
+impl<'a> QueuedItem<'a> {
+    /// The item of a target. Errors: it has changed, it is not an item, or the console does not act on its queue.
+    pub(super) fn of(state: &'a ClusterState, target: &Target) -> Result<Self, Refusal> {
+        let znode = current_znode(state, target)?;
         let not_item = || not_item(&target.path);
-        let (subject, fact) = queue_of(now, &target.path).ok_or_else(not_item)?;
-        allowed(&subject, fact)?;
-        let items = Items::of(&now.tree, &now.catalog.censuses, fact).ok_or_else(not_item)?;
+        let directory = target.path.parent().ok_or_else(not_item)?;
+        let (queue_path, queue) = queue_with_items(state, &directory).ok_or_else(not_item)?;
+        check_allowed(&queue_path, queue)?;
+        let items = QueueItems::of(&state.tree, &state.catalog.member_indexes, queue).ok_or_else(not_item)?;
         let item = items.item(target.path.name()).ok_or_else(not_item)?;
-        Ok(Self { subject, fact, items, item })
+        Ok(Self { queue_path, queue, items, item, znode })
     }
 
-    /// The same of an item of a queue that somebody consumes, which has no children and is small enough to be moved.
-    pub(super) fn movable(now: &'a Revision, target: &Target, znode: &Znode) -> Result<Self, Refusal> {
-        let found = Self::of(now, target)?;
-        if found.is_letter() {
-            let detail = "this was set aside, and nobody consumes it here. Replay it, which puts it back into its queue, or delete it";
-            return Err(Refusal::new(RefusalCode::NotAllowed, detail));
+    /// The draft of an action on the item. Its transaction fails if a consumer has the item.
+    pub(super) fn draft(&self, target: &Target) -> Result<Draft, Refusal> {
+        let mut guards = identity_guards(target);
+        guards.extend(self.queue.taken.as_ref().map(|taken| {
+            let sentence = format!(
+                "No consumer has taken the item: its mark in `{taken}` is created and deleted in the same transaction."
+            );
+            PlanMessage::new("not_taken", sentence)
+        }));
+        Ok(Draft {
+            steps: self.try_lock_step(&self.item.name)?.into_iter().collect(),
+            guards,
+            warnings: self.in_flight_warnings(),
+            identities: vec![expected_znode(&target.path, self.znode, None)],
+            ..Draft::new(self.queue_path.clone(), Confirmation::by_name("the item's name", &self.item.name))
+        })
+    }
+
+    /// Refuses dead letters, and items that have children or are too large.
+    pub(super) fn check_movable(&self) -> Result<(), Refusal> {
+        if self.is_dead_letter() {
+            return Err(not_allowed(
+                "this is a dead letter. Replay it to return it to its queue, or delete it",
+            ));
         }
-        if znode.child_count() > 0 {
-            let detail = "the item has children, which no item of this recipe has; look at them first";
-            return Err(Refusal::new(RefusalCode::NotAllowed, detail));
+        if self.znode.child_count() > 0 {
+            return Err(not_allowed(
+                "the item has children, although items of this recipe have none; look at them first",
+            ));
         }
-        small(znode)?;
-        Ok(found)
+        check_size(self.znode)
     }
 
-    /// Whether it was set aside.
-    pub(super) fn is_letter(&self) -> bool {
-        self.fact.kind == QueueKind::DeadLetter
+    pub(super) fn is_dead_letter(&self) -> bool {
+        self.queue.kind == QueueKind::DeadLetter
     }
 
-    /// Refuses what a consumer has taken, unless the action waits until it is given back.
-    pub(super) fn idle(&self, taken: Taken) -> Result<(), Refusal> {
-        let mark = self.items.taken(&self.item.name).filter(|_| taken == Taken::Refuse);
+    pub(super) fn check_not_taken(&self, policy: TakenPolicy) -> Result<(), Refusal> {
+        let mark = self.items.taken(&self.item.name).filter(|_| policy == TakenPolicy::Refuse);
         let Some((mark, session)) = mark else { return Ok(()) };
-        let who = session.map_or_else(String::new, |session| format!(" by session {session}"));
+        let consumer = session.map_or_else(String::new, |session| format!(" by session {session}"));
         let detail = format!(
-            "the item is taken{who} (`{mark}`): moving it now would deliver it twice. Wait until it is done, or stop that consumer; \
-             the item comes back when its session ends"
+            "the item is taken{consumer} (`{mark}`): if it were moved now, it would be processed twice. Wait until the consumer has \
+             finished, or stop it; the item becomes available when its session ends"
         );
         Err(Refusal::new(RefusalCode::Taken, detail))
     }
 
-    /// Where consumers mark what they have taken: the transaction fails if one has the item of this name.
-    pub(super) fn tried(&self, name: &str) -> Result<Option<Step>, Refusal> {
-        let Some(taken) = &self.fact.taken else { return Ok(None) };
+    /// The step that makes the transaction fail if a consumer has the item of this name.
+    pub(super) fn try_lock_step(&self, name: &str) -> Result<Option<Step>, Refusal> {
+        let Some(taken) = &self.queue.taken else { return Ok(None) };
         let path = taken.child(name).map_err(|_| not_item(&self.item.path))?;
         Ok(Some(Step::TryLock { path }))
     }
 
-    /// What the item's name begins with, before its number.
-    pub(super) fn base(&self) -> Result<&str, Refusal> {
-        let not_item = || not_item(&self.item.path);
-        match &self.fact.declared {
-            None => sequence::split(&self.item.name).map(|(base, _)| base).ok_or_else(not_item),
+    /// The item's name without its number.
+    pub(super) fn name_prefix(&self) -> Result<&str, Refusal> {
+        match &self.queue.recipe.declared {
+            None => sequence::split(&self.item.name)
+                .map(|(prefix, _)| prefix)
+                .ok_or_else(|| not_item(&self.item.path)),
             Some(declared) => declared.prefix(&self.item.name).ok_or_else(|| {
-                let detail = "ZooKeeper numbers at the end of a name, and this one's number is elsewhere, or not one of ZooKeeper's, or not declared \
-                              (the group `sequence` in `members`): its program alone can give it a new place";
-                Refusal::new(RefusalCode::NotAllowed, detail)
+                not_allowed(
+                    "the console cannot give the item a new number, because its name does not end with one, or the group `sequence` is \
+                     missing in `members` of the declared recipe",
+                )
             }),
         }
     }
 
-    /// A path among the items.
-    pub(super) fn named(&self, name: &str) -> Result<ZnodePath, Refusal> {
-        self.fact.items.child(name).map_err(|_| not_item(&self.item.path))
+    pub(super) fn sibling_path(&self, name: &str) -> Result<ZnodePath, Refusal> {
+        self.queue.items.child(name).map_err(|_| not_item(&self.item.path))
     }
 
-    /// What holds in the transaction beyond the item's own identity.
-    pub(super) fn not_taken(&self) -> Option<Clause> {
-        let taken = self.fact.taken.as_ref()?;
-        let sentence = format!(
-            "No consumer has taken the item: its mark in `{taken}` is taken and given back in the same transaction."
-        );
-        Some(Clause::new("not_taken", sentence))
-    }
-
-    /// What cannot be known of who works on the item.
-    pub(super) fn in_flight_warnings(&self) -> Vec<Clause> {
+    /// Warns that a consumer may be processing the item although the tree does not show it.
+    fn in_flight_warnings(&self) -> Vec<PlanMessage> {
         let mut warnings = Vec::new();
-        if self.fact.taken.is_some() || self.is_letter() {
+        if self.queue.taken.is_some() || self.is_dead_letter() {
             return warnings;
         }
-        warnings.push(Clause::new(
+        warnings.push(PlanMessage::new(
             "in_flight_invisible",
-            if self.fact.declared.is_some() {
-                "Nothing tells whether a consumer works on the item already: where its program marks that elsewhere, or nowhere, moving the \
-                 item delivers it twice."
+            if self.queue.recipe.declared.is_some() {
+                "The console cannot tell whether a consumer is already processing the item. If one is, the item is processed twice."
             } else {
-                "Consumers of this queue delete an item before they work on it; if one took it already, nothing is left here to move."
+                "Consumers of this queue delete an item before they process it. If one has already taken it, there is nothing left to move."
             },
         ));
-        if self.fact.names.contains(&"curator.DistributedQueue") {
-            warnings.push(Clause::new(
+        if self.queue.recipe.names.contains(&"curator.DistributedQueue") {
+            warnings.push(PlanMessage::new(
                 "lock_path_unknown",
-                "If this queue was built with a lock path that the console does not see, a consumer may be working on the item, and moving \
-                 it delivers it twice.",
+                "If this queue was built with a lock path that the console does not see, a consumer may be processing the item, and it is \
+                 processed twice.",
             ));
         }
         warnings
     }
 }
 
-/// Refuses what one transaction cannot carry.
-pub(super) fn small(znode: &Znode) -> Result<(), Refusal> {
-    if znode.stat().data_length <= MAX_DATA {
+/// Refuses data that does not fit into one transaction.
+pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
+    /// ZooKeeper accepts 1 MiB, including the rest of the transaction.
+    const MAX_DATA_BYTES: i32 = 1024 * 1024 - 4 * 1024;
+    if znode.stat().data_length <= MAX_DATA_BYTES {
         return Ok(());
     }
     let detail = "the item's data is too large to be moved in one transaction";
     Err(Refusal::new(RefusalCode::DataTooLarge, detail))
 }
 
-/// What is a part of a system must not be moved about, nor what was only guessed.
-pub(super) fn allowed(subject: &ZnodePath, fact: &QueueFact) -> Result<(), Refusal> {
-    if let Some(why) = fact.hands_off {
-        return Err(Refusal::new(RefusalCode::NotAllowed, why));
+/// Refuses queues of other systems, and what only looks like a queue.
+pub(super) fn check_allowed(path: &ZnodePath, queue: &DetectedQueue) -> Result<(), Refusal> {
+    match queue.recipe.hands_off {
+        Some(reason) => Err(not_allowed(reason)),
+        None if queue.recipe.confidence == Confidence::Likely => Err(not_allowed(format!(
+            "`{path}` only looks like a queue: other programs create the same layout, and may react differently if an item moves. If you \
+             know the program, declare its recipe"
+        ))),
+        None => Ok(()),
     }
-    if fact.confidence == Confidence::Likely {
-        let detail = format!(
-            "`{subject}` only looks like a queue: what its consumers do when an item moves is not known. Declare the layout in the \
-             configuration if you know it"
-        );
-        return Err(Refusal::new(RefusalCode::NotAllowed, detail));
-    }
-    Ok(())
 }
 
-/// The queue that a znode is an item of.
-pub(super) fn queue_of<'a>(now: &'a Revision, path: &ZnodePath) -> Option<(ZnodePath, &'a QueueFact)> {
-    let directory = path.parent()?;
-    let outer = directory.parent().filter(|_| directory.name() == "entries");
-    [Some(directory.clone()), outer].into_iter().flatten().find_map(|queue| {
-        let fact = now.queue(&queue).filter(|fact| fact.items == directory)?;
-        Some((queue, fact))
+/// The queue that has its items in a directory.
+pub(super) fn queue_with_items<'a>(
+    state: &'a ClusterState,
+    directory: &ZnodePath,
+) -> Option<(ZnodePath, &'a DetectedQueue)> {
+    [Some(directory.clone()), directory.parent()].into_iter().flatten().find_map(|path| {
+        let queue = state.queue(&path).filter(|queue| queue.items == *directory)?;
+        Some((path, queue))
     })
 }
 
 pub(super) fn not_item(path: &ZnodePath) -> Refusal {
-    Refusal::new(RefusalCode::NotItem, format!("`{path}` is no item of a queue that was recognised"))
+    Refusal::new(RefusalCode::NotItem, format!("`{path}` is not an item of a known queue"))
 }

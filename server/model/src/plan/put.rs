@@ -1,53 +1,66 @@
-//! Putting a new item into a queue, named and framed as the recipe's own producers do it.
+//! Adding an item to a queue. It has the name and the framing that the recipe's own producers use.
 
-use zooscope_protocol::action::{Confirm, Put};
-use zooscope_protocol::{Bytes, Clause, QueueKind, Refusal, RefusalCode, Step};
+use zooscope_protocol::action::{Confirmation, CreateMode, Put};
+use zooscope_protocol::{Bytes, Item, PlanMessage, QueueKind, Refusal, RefusalCode, Step};
 
-use super::items::allowed;
-use super::{Draft, place};
-use crate::census::{Family, framed};
-use crate::revision::Revision;
+use super::items::check_allowed;
+use super::{Draft, bad_request, item_name};
+use crate::members::MemberKind;
+use crate::state::ClusterState;
 
-pub(super) fn put(now: &Revision, put: &Put) -> Result<Draft, Refusal> {
-    let bad = |detail: String| Err(Refusal::new(RefusalCode::BadRequest, detail));
-    let fact = now.queue(&put.queue).ok_or_else(|| {
+pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
+    let queue = state.queue(&put.queue).ok_or_else(|| {
         Refusal::new(RefusalCode::NoQueue, format!("no queue is recognised at `{}`", put.queue))
     })?;
-    allowed(&put.queue, fact)?;
+    check_allowed(&put.queue, queue)?;
     if put.data.0.len() > Put::MAX_DATA {
-        return bad(format!("`data` is at most {} bytes", Put::MAX_DATA));
+        return Err(bad_request(format!("`data` can have at most {} bytes", Put::MAX_DATA)));
     }
     match &put.id {
         Some(id) if id.is_empty() || id.len() > Put::MAX_ID || id.chars().any(char::is_control) => {
-            return bad(format!("`id` is 1 to {} bytes without control characters", Put::MAX_ID));
+            return Err(bad_request(format!(
+                "`id` must have 1 to {} bytes and no control characters",
+                Put::MAX_ID
+            )));
         }
-        None if fact.kind == QueueKind::Id => {
-            return bad("the items of this queue have ids; give one in `id`".to_owned());
+        None if queue.kind == QueueKind::Id => {
+            return Err(bad_request("the items of this queue have ids; set `id`"));
         }
         _ => {}
     }
-    let name = place::fresh(fact, (put.priority, put.not_before, put.id.as_deref()), now.at)?;
-    let prefix = match fact.items.child(&name) {
+    let options = (put.priority, put.not_before, put.id.as_deref());
+    let prefix = match queue.items.child(&item_name::new_item_prefix(queue, options, state.at)?) {
         Ok(prefix) => prefix,
-        Err(error) => return bad(format!("`id`: {error}")),
+        Err(error) => return Err(bad_request(format!("`id`: {error}"))),
     };
-    let framed = if fact.family == Family::CuratorItem { framed(&put.data.0) } else { put.data.0.clone() };
-    let size = framed.len();
-    let frame = if fact.family == Family::CuratorItem { ", with Curator's framing around it" } else { "" };
+    let (data, framing) = if queue.item_kind == MemberKind::CuratorItem {
+        (framed(&put.data.0), ", including Curator's framing")
+    } else {
+        (put.data.0.clone(), "")
+    };
+    let is_put = PlanMessage::new("is_put", format!("An item of {} bytes is added{framing}.", data.len()));
     Ok(Draft {
-        steps: vec![Step::Create { prefix, data: Bytes(framed), acl_of: fact.items.clone() }],
-        guards: vec![Clause::new("same_queue", format!("`{}` is the queue that it was.", put.queue))],
-        warnings: vec![Clause::new(
+        steps: vec![Step::Create {
+            prefix,
+            data: Bytes(data),
+            acl_of: queue.items.clone(),
+            mode: CreateMode::Sequential,
+        }],
+        guards: vec![PlanMessage::new("same_queue", format!("`{}` is still the same queue.", put.queue))],
+        warnings: vec![PlanMessage::new(
             "is_consumed",
-            "A consumer takes the item like any other and does what it says. Put in only what does no harm.",
+            "A consumer processes the item like any other, so make sure that it does no harm.",
         )],
         effects: vec![
-            Clause::new("is_put", format!("An item of {size} bytes is put in{frame}.")),
-            Clause::new("acl_of_directory", format!("It gets the ACL of `{}`.", fact.items)),
+            is_put,
+            PlanMessage::new("acl_of_directory", format!("It gets the ACL of `{}`.", queue.items)),
         ],
-        confirm: Confirm::name("the name of the queue", put.queue.name()),
-        identities: Vec::new(),
-        excluded: Vec::new(),
-        subject: put.queue.clone(),
+        ..Draft::new(put.queue.clone(), Confirmation::by_name("the name of the queue", put.queue.name()))
     })
+}
+
+/// The data of one item as Curator's `ItemSerializer` (5.7) writes it.
+fn framed(data: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
+    [&Item::CURATOR_FRAME[..], &[1], &length.to_be_bytes(), data, &[2]].concat()
 }

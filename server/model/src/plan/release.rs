@@ -1,107 +1,59 @@
-//! Releasing a lock: deleting exactly the holder that was seen, so that the next contender acquires.
+//! Releasing a lock: deleting exactly the holder's znode that was seen, so that the next contender holds.
 
-use zooscope_protocol::action::Confirm;
-use zooscope_protocol::{Clause, LockKind, Refusal, Step, Target, ZnodePath};
+use zooscope_protocol::{LockKind, LockMode, Member, PlanMessage, Refusal, Target, ZnodePath};
 
-use super::aftermath;
 use super::cure::cure_first;
-use super::holding::{Holding, not_allowed};
-use super::{Draft, guards, identity};
-use crate::recipe::Way;
-use crate::revision::Revision;
-use crate::suspects::HolderCheck;
+use super::holder::LockMember;
+use super::{Draft, current_znode};
+use crate::holders::describe_member;
+use crate::recipes::DetectedLock;
+use crate::saturating_u32;
+use crate::state::ClusterState;
+use crate::watch_analysis::HolderCheck;
 
-pub(super) fn release(now: &Revision, target: &Target) -> Result<Draft, Refusal> {
-    let holding = Holding::at(now, &target.path)?;
-    holding.may_be_deleted(now)?;
-    let Holding { lock, fact, member, znode } = &holding;
-    Ok(Draft {
-        steps: steps(now, &holding)?,
-        guards: all_guards(&holding, target),
-        warnings: warnings(now, &holding).into_iter().chain(cure_first(now, lock)).collect(),
-        effects: aftermath::of(now, lock, fact, std::slice::from_ref(member)),
-        confirm: confirm(lock),
-        identities: vec![identity(&target.path, znode, member.identity.clone())],
-        excluded: Vec::new(),
-        subject: lock.clone(),
-    })
+pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
+    current_znode(state, target)?;
+    let holder = LockMember::holder(state, &target.path)?;
+    holder.check_deletable(state)?;
+    let mut draft = holder.draft();
+    draft.steps = holder.delete_steps(state)?;
+    draft.guards.extend(holder.holder_guards());
+    draft.warnings = warnings(state, &holder);
+    draft.warnings.extend(cure_first(state, &holder.lock_path));
+    draft.effects = effects(state, &holder.lock_path, holder.lock, std::slice::from_ref(&holder.member));
+    Ok(draft)
 }
 
-/// What deletes the holder's znode and surely no other.
-pub(super) fn steps(now: &Revision, holding: &Holding<'_>) -> Result<Vec<Step>, Refusal> {
-    let target = holding.target();
-    let delete = Step::Delete { path: target.path.clone(), version: target.version };
-    Ok(match holding.fact.release.way {
-        Way::Never => return Err(not_allowed("what a holder of this recipe makes of it is not known")),
-        Way::Name => vec![delete],
-        Way::Touch => vec![Step::Touch { path: target.path, version: target.version }, delete],
-        Way::Parent => vec![pin(now, &target)?, delete],
-    })
-}
-
-/// What pins the parent of a znode whose name is unique while that lives.
-pub(super) fn pin(now: &Revision, target: &Target) -> Result<Step, Refusal> {
-    let parent = target.path.parent();
-    let found = parent.and_then(|parent| now.tree.get(&parent).map(|znode| (znode.stat().czxid, parent)));
-    let (czxid, path) = found.ok_or_else(|| not_allowed("the znode has no parent that could be pinned"))?;
-    Ok(Step::Pin { path, czxid })
-}
-
-fn all_guards(holding: &Holding<'_>, target: &Target) -> Vec<Clause> {
-    let mut guards = guards(target);
-    guards.push(Clause::new("still_holder", format!("{} holds the lock.", holding.member.name)));
-    guards.push(surely(holding));
-    guards
-}
-
-/// How it is made sure that the znode is the one that was seen.
-pub(super) fn surely(holding: &Holding<'_>) -> Clause {
-    match holding.fact.release.way {
-        Way::Name if holding.fact.declared.is_some() => {
-            Clause::new("unique_name", "The declared recipe says that the name is never given twice.")
-        }
-        Way::Name => Clause::new("unique_name", "The name carries a UUID that is never given twice."),
-        Way::Touch | Way::Never => Clause::new(
-            "touched",
-            "The znode's own data is written back to it first, and the stat that comes back is compared with what was seen.",
-        ),
-        Way::Parent => Clause::new(
-            "parent_pinned",
-            "The directory's own data is written back to it first, so that a directory that was made again is noticed.",
-        ),
-    }
-}
-
-pub(super) fn warnings(now: &Revision, holding: &Holding<'_>) -> Vec<Clause> {
-    let belief = holding.fact.release.belief;
-    let risk = match holding.fact.kind {
+pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<PlanMessage> {
+    let rule = holder.lock.release;
+    let risk = match holder.lock.kind {
         LockKind::Semaphore => "More clients than allowed may work at the same time.",
         LockKind::Election => "Two leaders may be active at the same time.",
         _ => "Two clients may work at the same time.",
     };
-    let sentence = format!("{risk} {} If that can do harm, stop its process first.", belief.sentence());
-    let mut warnings = vec![Clause::new(belief.code(), sentence)];
-    warnings.push(match holding.member.session {
-        Some(_) => Clause::new("no_undo", "This cannot be undone. The old holder would have to queue again."),
-        None => Clause::new(
+    let sentence = format!("{risk} {} If that can do harm, stop its process first.", rule.reaction);
+    let mut warnings = vec![PlanMessage::new(rule.reaction_code, sentence)];
+    warnings.push(match holder.member.session {
+        Some(_) => PlanMessage::new("no_undo", "This cannot be undone. The old holder would have to queue again."),
+        None => PlanMessage::new(
             "persistent_holder",
             "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. Read its data first.",
         ),
     });
-    let declared = holding.fact.declared.is_some();
-    warnings.extend(match holding.check(now) {
+    let is_declared = holder.lock.recipe.declared.is_some();
+    warnings.extend(match holder.check_watches(state) {
         // Without a declared recipe this is refused.
-        Some(HolderCheck::Failed) => Some(Clause::new(
+        Some(HolderCheck::Failed) => Some(PlanMessage::new(
             "holder_waits",
             "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, although the declared recipe says \
              that it holds.",
         )),
-        Some(HolderCheck::Unavailable) if !declared => Some(Clause::new(
+        Some(HolderCheck::Unavailable) if !is_declared => Some(PlanMessage::new(
             "holder_unchecked",
             "The console could not check that this client really holds the lock. Not every ZooKeeper server reports its watches. If in \
              doubt, look at the client's log.",
         )),
-        Some(HolderCheck::Pending) if !declared => Some(Clause::new(
+        Some(HolderCheck::Pending) if !is_declared => Some(PlanMessage::new(
             "holder_unchecked",
             "The console could not check yet that this client really holds the lock. Plan again to repeat the check.",
         )),
@@ -110,8 +62,67 @@ pub(super) fn warnings(now: &Revision, holding: &Holding<'_>) -> Vec<Clause> {
     warnings
 }
 
-/// An action on a lock is confirmed with the lock's name.
-pub(super) fn confirm(lock: &ZnodePath) -> Confirm {
-    let name = if lock.is_root() { "/" } else { lock.name() };
-    Confirm::name("the name of the lock", name)
+/// The effects of releasing exactly these holders of a lock at once.
+pub(super) fn effects(
+    state: &ClusterState,
+    path: &ZnodePath,
+    lock: &DetectedLock,
+    released: &[Member],
+) -> Vec<PlanMessage> {
+    const MAX_WAITERS: usize = 100;
+    let Some(directory) = state.directory(path) else { return Vec::new() };
+    let waiters = lock.rule.waiters(&directory, MAX_WAITERS);
+    let other_holders = lock.counts.held_by.saturating_sub(saturating_u32(released.len()));
+    let mut effects = next_holders(lock, &waiters, released.len(), other_holders);
+    if released.iter().any(|member| member.session.is_some()) {
+        if !lock.release.late_release.is_empty() {
+            effects.push(PlanMessage::new("old_release", lock.release.late_release));
+        }
+        effects.push(PlanMessage::new(
+            "session_lives",
+            "The old holder's session stays open, with its other locks and waits.",
+        ));
+    }
+    effects
+}
+
+/// Who holds next and who still waits.
+fn next_holders(lock: &DetectedLock, waiters: &[Member], released: usize, others: u32) -> Vec<PlanMessage> {
+    const MAX_NAMED: usize = 3;
+    let Some(first) = waiters.first() else {
+        let sentence = "No client is waiting. The next one to ask gets the lock.";
+        return vec![PlanMessage::new("nobody_waits", sentence)];
+    };
+    let mut effects = Vec::new();
+    let next_count = match lock.kind {
+        // A reader can hold beside the remaining readers, a writer cannot.
+        LockKind::ReadWrite if others > 0 && first.mode != LockMode::Read => 0,
+        LockKind::ReadWrite if first.mode == LockMode::Read => {
+            waiters.iter().take_while(|waiter| waiter.mode == LockMode::Read).count()
+        }
+        LockKind::Semaphore => released.min(waiters.len()),
+        _ => 1,
+    };
+    let mut still_waiting = lock.counts.blocked.saturating_sub(saturating_u32(next_count));
+    if next_count == 0 {
+        let readers =
+            if others == 1 { "1 other reader".to_owned() } else { format!("{others} other readers") };
+        let sentence = format!("{} is next and keeps waiting for {readers}.", describe_member(first));
+        effects.push(PlanMessage::new("next_still_waits", sentence));
+        still_waiting = still_waiting.saturating_sub(1);
+    }
+    for next in waiters.iter().take(next_count.min(MAX_NAMED)) {
+        effects
+            .push(PlanMessage::new("next_holder", format!("{} gets the lock next.", describe_member(next))));
+    }
+    if next_count > MAX_NAMED {
+        let sentence = format!("{} more clients get the lock with them.", next_count - MAX_NAMED);
+        effects.push(PlanMessage::new("more_next_holders", sentence));
+    }
+    match still_waiting {
+        0 => {}
+        1 => effects.push(PlanMessage::new("still_waiting", "1 client keeps waiting.")),
+        count => effects.push(PlanMessage::new("still_waiting", format!("{count} clients keep waiting."))),
+    }
+    effects
 }

@@ -1,103 +1,76 @@
-//! Requeueing an item: a new name at the tail or at the head with the same data and ACL, and the old znode deleted, in one
-//! transaction.
+//! Requeueing an item: a new znode at the tail or at the head with the same data and ACL replaces the old one in one transaction.
 //!
-//! Where consumers mark what they have taken, the transaction takes and gives back the mark: it fails if a consumer has
-//! the item, and a consumer cannot take it in between. The name keeps its priority, time or id unless another is asked for, and
-//! never grows (CURATOR-56).
+//! If consumers mark the items that they have taken, the transaction creates and deletes the mark, so it fails if a consumer has the item. The
+//! name keeps its priority, time or id unless another one is requested, and never grows (CURATOR-56).
 
-use zooscope_protocol::action::{Confirm, Place, Requeue};
-use zooscope_protocol::{Clause, QueueKind, Refusal, RefusalCode, Step};
+use zooscope_protocol::action::{QueueEnd, Requeue};
+use zooscope_protocol::{PlanMessage, QueueKind, Refusal, RefusalCode, Step};
 
-use super::items::{Found, Taken};
-use super::place::{self, Name};
-use super::{Draft, guards, identity};
-use crate::revision::Revision;
-use crate::tree::Znode;
+use super::item_name::{self, NewName};
+use super::items::{QueuedItem, TakenPolicy};
+use super::{Draft, age_resets, bad_request, same_content};
+use crate::state::ClusterState;
 
-pub(super) fn requeue(
-    now: &Revision,
-    requeue: &Requeue,
-    znode: &Znode,
-    taken: Taken,
-) -> Result<Draft, Refusal> {
+pub(super) fn requeue(state: &ClusterState, requeue: &Requeue, taken: TakenPolicy) -> Result<Draft, Refusal> {
     let target = &requeue.target;
-    let found = Found::movable(now, target, znode)?;
-    found.idle(taken)?;
+    let item = QueuedItem::of(state, target)?;
+    item.check_movable()?;
+    item.check_not_taken(taken)?;
     let (name, changes) = match requeue.to {
-        Place::Tail => {
-            let prefix = place::tail(&found, requeue.priority, requeue.not_before, now.at)?;
-            (Name::Numbered(prefix), None)
+        QueueEnd::Tail => {
+            let prefix = item_name::tail_prefix(&item, requeue.priority, requeue.not_before, state.at)?;
+            (NewName::Numbered(prefix), None)
         }
-        Place::Head if requeue.priority.is_some() || requeue.not_before.is_some() => {
-            let detail =
-                "`to` head gives the item what it needs to be first; leave `priority` and `not_before` out";
-            return Err(Refusal::new(RefusalCode::BadRequest, detail));
+        QueueEnd::Head if requeue.priority.is_some() || requeue.not_before.is_some() => {
+            let detail = "if `to` is `head`, the item gets the priority or time that it needs; omit `priority` and `not_before`";
+            return Err(bad_request(detail));
         }
-        Place::Head => place::head(&found)?,
+        QueueEnd::Head => item_name::head_name(&item)?,
     };
-    let mut steps: Vec<Step> = found.tried(&found.item.name)?.into_iter().collect();
-    let mut guards = guards(target);
-    guards.extend(found.not_taken());
-    let mut warnings = vec![Clause::new(
-        "age_resets",
-        "The new znode has a new number and a new time of creation: the item's age begins anew.",
-    )];
+    let mut draft = item.draft(target)?;
+    let mut warnings = vec![age_resets()];
     match name {
-        Name::Numbered(prefix) => steps.push(Step::Move { from: target.path.clone(), prefix }),
-        Name::Free(path) => {
-            if now.tree.get(&path).is_some() {
-                let detail = format!(
-                    "`{path}` is there already, so the item cannot be called so; nothing comes before it"
-                );
+        NewName::Numbered(prefix) => draft.steps.push(Step::Move { from: target.path.clone(), prefix }),
+        NewName::Free(path) => {
+            if state.tree.get(&path).is_some() {
+                let detail =
+                    format!("`{path}` already exists, and no other name comes before the first item");
                 return Err(Refusal::new(RefusalCode::Exists, detail));
             }
-            steps.extend(found.tried(path.name())?);
-            guards.push(Clause::new("name_is_free", format!("There is no `{path}`.")));
-            warnings.push(Clause::new(
+            draft.steps.extend(item.try_lock_step(path.name())?);
+            draft.guards.push(PlanMessage::new("name_is_free", format!("`{path}` does not exist.")));
+            warnings.push(PlanMessage::new(
                 "number_again",
-                "The new name has a lower number than ZooKeeper would give: an item that is gone may have had the same name.",
+                "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had the same name.",
             ));
-            steps.push(Step::Rename { from: target.path.clone(), path });
+            draft.steps.push(Step::Rename { from: target.path.clone(), path });
         }
     }
-    warnings.extend(found.in_flight_warnings());
+    warnings.extend(draft.warnings);
     warnings.extend(changes);
-    Ok(Draft {
-        steps,
-        guards,
-        warnings,
-        effects: effects(&found, requeue),
-        confirm: Confirm::name("the item's name", &found.item.name),
-        identities: vec![identity(&target.path, znode, None)],
-        excluded: Vec::new(),
-        subject: found.subject,
-    })
+    let effects = vec![new_position(&item, requeue), same_content(item.item.size)];
+    Ok(Draft { warnings, effects, ..draft })
 }
 
-fn effects(found: &Found<'_>, requeue: &Requeue) -> Vec<Clause> {
-    let ahead = found.items.len().saturating_sub(1);
-    let goes = match (requeue.to, requeue.priority, requeue.not_before.and_then(|due| due.time())) {
-        (Place::Head, ..) => Clause::new("goes_to_head", "The item goes before all others."),
-        (_, Some(priority), _) => Clause::new(
-            "goes_to_tail",
-            format!("The item gets priority {priority} and goes to the tail of those with it."),
-        ),
-        (_, _, Some(time)) => Clause::new(
-            "goes_to_tail",
-            format!("The item is taken from {time} on, behind those of the same time."),
-        ),
-        _ => Clause::new("goes_to_tail", behind(found.fact.kind, ahead)),
-    };
-    let size = found.item.size;
-    vec![goes, Clause::new("same_content", format!("Its {size} bytes of data and its ACL stay as they are."))]
-}
-
-fn behind(kind: QueueKind, ahead: usize) -> String {
-    match (kind, ahead) {
-        (_, 0) => "The item stays the only one, with a new number.".to_owned(),
-        (QueueKind::Priority, _) => "The item goes to the tail of those with its priority.".to_owned(),
-        (QueueKind::Delay, _) => "The item keeps its time and goes behind those of the same time.".to_owned(),
-        (_, 1) => "The item goes to the tail, behind 1 other.".to_owned(),
-        (_, ahead) => format!("The item goes to the tail, behind {ahead} others."),
+fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> PlanMessage {
+    if requeue.to == QueueEnd::Head {
+        return PlanMessage::new("goes_to_head", "The item becomes the first one.");
     }
+    let time = requeue.not_before.and_then(|due| due.time());
+    let sentence = match (requeue.priority, time, item.queue.kind, item.items.len().saturating_sub(1)) {
+        (Some(priority), ..) => {
+            format!("The item gets priority {priority} and becomes the last one with it.")
+        }
+        (_, Some(time), ..) => {
+            format!("Consumers take the item from {time} on, after others with the same time.")
+        }
+        (.., 0) => "The item remains the only one, with a new number.".to_owned(),
+        (_, _, QueueKind::Priority, _) => "The item becomes the last one with its priority.".to_owned(),
+        (_, _, QueueKind::Delay, _) => {
+            "The item keeps its time and is taken after others with the same time.".to_owned()
+        }
+        (.., 1) => "The item goes to the tail, behind 1 other.".to_owned(),
+        (.., others) => format!("The item goes to the tail, behind {others} others."),
+    };
+    PlanMessage::new("goes_to_tail", sentence)
 }

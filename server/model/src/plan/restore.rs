@@ -1,59 +1,122 @@
-//! Making again what an action deleted, at its very name, with its data and its ACL. What is of a lock is not made again: another may
-//! hold it by now.
+//! Undoing an action: deleted znodes are created again, and replaced data or ACLs are written back. Contenders of a lock are never restored:
+//! another one may hold the lock by now.
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::action::Confirm;
-use zooscope_protocol::{Clause, QueueKind, Refusal, RefusalCode, Step, ZnodePath};
+use zooscope_protocol::action::Confirmation;
+use zooscope_protocol::{
+    AclEntry, Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath, Zxid,
+};
 
-use super::Draft;
-use super::items::allowed;
-use crate::revision::Revision;
+use super::items::{check_allowed, queue_with_items};
+use super::protection::check_change;
+use super::{Draft, expected_znode, identity_guards, not_allowed, nothing_kept, set_acl, target};
+use crate::recipes::DetectedQueue;
+use crate::state::ClusterState;
 
-/// A znode that was deleted, as far as a plan needs to know it.
+/// A znode as it was before an action, as far as a plan needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Kept {
-    /// Where it was.
+pub struct SavedZnode {
     pub path: ZnodePath,
-    /// SHA-256 of its data, in hexadecimal.
+    pub czxid: Zxid,
+    pub version: i32,
+    /// Of its data, in hexadecimal.
     pub sha256: String,
-    /// The size of its data in bytes.
+    /// Of its data, in bytes.
     pub size: u32,
+    pub acl_version: i32,
+    pub acl: Vec<AclEntry>,
 }
 
-pub(super) fn restore(now: &Revision, kept: &[Kept]) -> Result<Draft, Refusal> {
-    let mut kept: Vec<&Kept> = kept.iter().collect();
-    kept.sort_by(|a, b| a.path.cmp(&b.path));
-    let first = kept.first().ok_or_else(|| {
-        Refusal::new(RefusalCode::NothingKept, "nothing was kept of what this action deleted")
+/// How an action is undone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Restoration {
+    /// Create the deleted znodes again.
+    Recreate,
+    /// Write the old data back.
+    SetData,
+    /// Write the old ACL back.
+    SetAcl,
+}
+
+impl Restoration {
+    /// How to undo this plan.
+    pub fn of(plan: &Plan) -> Self {
+        let restoration = |step: &Step| match step {
+            Step::SetData { .. } => Some(Self::SetData),
+            Step::SetAcl { .. } => Some(Self::SetAcl),
+            _ => None,
+        };
+        plan.steps.iter().find_map(restoration).unwrap_or(Self::Recreate)
+    }
+}
+
+pub(super) fn restore(
+    state: &ClusterState,
+    restoration: Restoration,
+    saved: &[SavedZnode],
+) -> Result<Draft, Refusal> {
+    let mut saved: Vec<&SavedZnode> = saved.iter().collect();
+    // Parents come first.
+    saved.sort_by(|a, b| a.path.cmp(&b.path));
+    let first = saved.first().ok_or_else(nothing_kept)?;
+    match restoration {
+        Restoration::SetData => set_data(state, first),
+        Restoration::SetAcl => set_acl::restore(state, &saved),
+        Restoration::Recreate => recreate(state, first, &saved),
+    }
+}
+
+fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> {
+    let SavedZnode { path, czxid, version, sha256, size, .. } = saved;
+    let is_unchanged = |stat: &Stat| stat.czxid == *czxid && stat.version == version.wrapping_add(1);
+    let znode = state.tree.get(path).filter(|znode| is_unchanged(znode.stat())).ok_or_else(|| {
+        let detail = format!(
+            "`{path}` has changed since, and restoring its old data would overwrite that change; edit the data instead"
+        );
+        Refusal::new(RefusalCode::Changed, detail)
     })?;
-    let (mut steps, mut made) = (Vec::new(), BTreeSet::new());
-    let (mut subject, mut warnings) = (first.path.parent().unwrap_or_else(ZnodePath::root), Vec::new());
-    for znode in &kept {
-        if now.tree.get(&znode.path).is_some() {
+    let stat = znode.stat();
+    let replaced = format!("{} bytes of data are replaced by the old {size}.", stat.data_length);
+    Ok(Draft {
+        steps: vec![Step::SetData {
+            path: path.clone(),
+            version: stat.version,
+            sha256: sha256.clone(),
+            size: *size,
+        }],
+        guards: identity_guards(&target(path.clone(), znode)),
+        warnings: check_change(state, path)?.into_iter().collect(),
+        effects: vec![PlanMessage::new("is_replaced", replaced)],
+        identities: vec![expected_znode(path, znode, None)],
+        ..Draft::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+    })
+}
+
+fn recreate(state: &ClusterState, first: &SavedZnode, deleted: &[&SavedZnode]) -> Result<Draft, Refusal> {
+    let (mut steps, mut restored) = (Vec::new(), BTreeSet::new());
+    let mut subject = first.path.parent().unwrap_or_else(ZnodePath::root);
+    let mut warnings: Vec<PlanMessage> = Vec::new();
+    for znode in deleted {
+        if state.tree.get(&znode.path).is_some() {
             let detail =
-                format!("`{}` is there, so what was deleted cannot be made again under its name", znode.path);
+                format!("`{}` exists, so the deleted znode cannot be restored with its name", znode.path);
             return Err(Refusal::new(RefusalCode::Exists, detail));
         }
         let parent = znode.path.parent().unwrap_or_else(ZnodePath::root);
-        if !made.contains(&parent) {
-            if now.tree.get(&parent).is_none() {
-                let detail = format!("there is no `{parent}` any more, where it was; make it first");
-                return Err(Refusal::new(RefusalCode::NotAllowed, detail));
+        if !restored.contains(&parent) {
+            if state.tree.get(&parent).is_none() {
+                return Err(not_allowed(format!(
+                    "its parent `{parent}` no longer exists; create or restore it first"
+                )));
             }
-            let queue = home(now, &parent)?;
-            if let Some((path, fact)) = queue {
-                if let Some(taken) = &fact.taken
+            if let Some((path, queue)) = queue_of_deleted(state, &parent)? {
+                if let Some(taken) = &queue.taken
                     && let Ok(path) = taken.child(znode.path.name())
                 {
                     steps.push(Step::TryLock { path });
                 }
-                if fact.kind != QueueKind::DeadLetter {
-                    warnings = vec![Clause::new(
-                        "is_consumed",
-                        "A consumer takes the item again, where it stood: before all that came after it.",
-                    )];
-                }
+                warnings = queue_warnings(&path, queue);
                 subject = path;
             }
         }
@@ -62,47 +125,49 @@ pub(super) fn restore(now: &Revision, kept: &[Kept]) -> Result<Draft, Refusal> {
             sha256: znode.sha256.clone(),
             size: znode.size,
         });
-        made.insert(znode.path.clone());
+        restored.insert(&znode.path);
     }
-    let many = if kept.len() == 1 { "The znode is".to_owned() } else { format!("{} znodes are", kept.len()) };
+    let znodes =
+        if deleted.len() == 1 { "The znode is".to_owned() } else { format!("{} znodes are", deleted.len()) };
     Ok(Draft {
         steps,
-        guards: vec![Clause::new("name_is_free", "There is no znode of the same name.")],
+        guards: vec![PlanMessage::new("name_is_free", "No znode of the same name exists.")],
         warnings,
         effects: vec![
-            Clause::new(
+            PlanMessage::new(
                 "is_restored",
-                format!("{many} there again, with the same data and ACL, under the same name."),
+                format!("{znodes} created again, with the same name, data and ACL."),
             ),
-            Clause::new("new_life", "Its transaction, its times and its versions are new ones."),
+            PlanMessage::new(
+                "new_life",
+                "Its czxid, times and versions are new, and the sequence numbers of its children start again.",
+            ),
         ],
-        confirm: Confirm::name("the name of the znode", first.path.name()),
-        identities: Vec::new(),
-        excluded: Vec::new(),
-        subject,
+        ..Draft::new(subject, Confirmation::by_name("the name of the znode", first.path.name()))
     })
 }
 
-/// The queue that a directory is of. Errors: it is of a lock, or of what is left alone.
-fn home<'a>(
-    now: &'a Revision,
+/// The queue to which a deleted znode belonged. Refuses one that belonged to a lock.
+fn queue_of_deleted<'a>(
+    state: &'a ClusterState,
     directory: &ZnodePath,
-) -> Result<Option<(ZnodePath, &'a crate::recipe::QueueFact)>, Refusal> {
-    let outer = directory.parent();
-    let around = [Some(directory.clone()), outer];
-    let around = || around.iter().flatten();
-    if let Some(path) = around().find(|path| now.lock(path).is_some()) {
-        let detail = format!(
-            "it was a place in the lock `{path}`, which another may hold by now: made again, two would hold it. Let its program queue anew"
-        );
-        return Err(Refusal::new(RefusalCode::NotAllowed, detail));
+) -> Result<Option<(ZnodePath, &'a DetectedQueue)>, Refusal> {
+    let lock = [Some(directory.clone()), directory.parent()].into_iter().flatten();
+    if let Some(path) = lock.into_iter().find(|path| state.lock(path).is_some()) {
+        return Err(not_allowed(format!(
+            "it was a contender of the lock `{path}`. Another client may hold the lock now, so restoring this znode could result in two \
+             holders. Let its program queue again"
+        )));
     }
-    let queue = around().find_map(|path| {
-        let fact = now.queue(path).filter(|fact| fact.items == *directory)?;
-        Some((path.clone(), fact))
-    });
-    if let Some((path, fact)) = &queue {
-        allowed(path, fact)?;
-    }
-    Ok(queue)
+    Ok(queue_with_items(state, directory))
+}
+
+fn queue_warnings(path: &ZnodePath, queue: &DetectedQueue) -> Vec<PlanMessage> {
+    let hands_off = check_allowed(path, queue).err();
+    let hands_off = hands_off.map(|refusal| PlanMessage::new(Plan::HANDS_OFF_WARNING, refusal.detail));
+    let is_consumed = PlanMessage::new(
+        "is_consumed",
+        "A consumer takes the item again. It returns to its old position, before newer items.",
+    );
+    hands_off.into_iter().chain((queue.kind != QueueKind::DeadLetter).then_some(is_consumed)).collect()
 }

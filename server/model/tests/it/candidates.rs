@@ -1,77 +1,77 @@
-//! Locks of unknown programs, found by their watches.
+//! Locks of unknown programs, which are recognised by their watches.
 
 use std::sync::Arc;
 
-use zooscope_model::{Revision, project};
+use zooscope_model::{Revision, views};
 use zooscope_protocol::{Confidence, LockKind};
 
-use crate::built::{Built, at, watches};
+use crate::fixture_tree::{TestTree, at, watches};
 
-/// Contenders of an unknown program, one for each session.
-fn work(built: &mut Built, sessions: &[i64]) -> Vec<String> {
+/// Adds a contender for each session, and returns their paths.
+fn add_contenders(zk: &mut TestTree, sessions: &[i64]) -> Vec<String> {
     let member = |session: &i64| {
-        let path = format!("/work/host-{session}:{:010}", built.now().0 % 1_000_000_000);
-        built.own(&path, *session);
+        let path = format!("/workers/host-{session}:{:010}", zk.now().0 % 1_000_000_000);
+        zk.ephemeral(&path, *session);
         path
     };
     sessions.iter().map(member).collect()
 }
 
-fn watched(revision: &Revision, watched: &[(&str, &[i64])]) -> Revision {
-    let roster = watches(revision, "/work", 1, watched);
-    let at = roster.at;
-    revision.with_roster(Arc::new(roster), at)
+fn with_watches(revision: &Revision, watched: &[(&str, &[i64])]) -> Revision {
+    let report = watches(revision, "/workers", 1, watched);
+    let at = report.at;
+    revision.with_session_report(Arc::new(report), at)
 }
 
 #[test]
 fn unknown_lock_is_found_by_its_watches() {
-    let mut built = Built::default();
-    let members = work(&mut built, &[1, 2, 3]);
-    let revision = built.revision();
-    assert_eq!(project::lock(&revision, &at("/work"), 9), None, "it may be a group");
-    assert_eq!(revision.lock_candidates(), [at("/work")]);
+    let mut zk = TestTree::default();
+    let members = add_contenders(&mut zk, &[1, 2, 3]);
+    let revision = zk.revision();
+    assert_eq!(views::lock(&revision, &at("/workers"), 9), None, "it may be a group");
+    assert_eq!(revision.lock_candidates(), [at("/workers")]);
 
-    let found = watched(&revision, &[(&members[0], &[2]), (&members[1], &[3])]);
-    let lock = project::lock(&found, &at("/work"), 9).unwrap();
+    let found = with_watches(&revision, &[(&members[0], &[2]), (&members[1], &[3])]);
+    let lock = views::lock(&found, &at("/workers"), 9).unwrap();
     assert_eq!((lock.kind, lock.confidence), (LockKind::Mutex, Confidence::Likely));
     assert_eq!((lock.holders[0].path.as_str(), lock.blocked), (members[0].as_str(), 2));
     assert_eq!(found.lock_candidates(), []);
 
-    // One contender alone watches nobody, and it is a lock all the same; a directory that is created again is not.
-    built.delete(&members[0]);
-    built.delete(&members[1]);
-    let one = built.after(&found);
-    assert_eq!(project::lock(&one, &at("/work"), 9).unwrap().held_by, 1);
-    built.delete(&members[2]);
-    let idle = built.after(&one);
-    assert_eq!(project::lock(&idle, &at("/work"), 9).unwrap().held_by, 0);
-    work(&mut built, &[4, 5]);
-    let again = built.after(&idle);
-    assert_eq!(project::lock(&again, &at("/work"), 9).unwrap().blocked, 1);
-    let mut other = Built::default();
-    other.pass(1_000);
-    work(&mut other, &[4, 5]);
-    assert_eq!(project::lock(&other.after(&again), &at("/work"), 9), None);
+    // The last contender watches nobody, and the directory is still a lock. After it is recreated, it is not.
+    zk.delete(&members[0]);
+    zk.delete(&members[1]);
+    let one = zk.after(&found);
+    assert_eq!(views::lock(&one, &at("/workers"), 9).unwrap().held_by, 1);
+    zk.delete(&members[2]);
+    let idle = zk.after(&one);
+    assert_eq!(views::lock(&idle, &at("/workers"), 9).unwrap().held_by, 0);
+    add_contenders(&mut zk, &[4, 5]);
+    let contended = zk.after(&idle);
+    assert_eq!(views::lock(&contended, &at("/workers"), 9).unwrap().blocked, 1);
+    let mut recreated = TestTree::default();
+    recreated.advance(1_000);
+    add_contenders(&mut recreated, &[4, 5]);
+    assert_eq!(views::lock(&recreated.after(&contended), &at("/workers"), 9), None);
 }
 
 #[test]
-fn members_that_do_not_queue_are_no_lock() {
-    let mut built = Built::default();
-    let members = work(&mut built, &[1, 2, 3]);
-    let revision = built.revision();
-    let [first, second, third] = [0, 1, 2].map(|place| members[place].as_str());
-    for told in [
+fn members_without_queue_are_no_lock() {
+    let mut zk = TestTree::default();
+    let members = add_contenders(&mut zk, &[1, 2, 3]);
+    let revision = zk.revision();
+    let [first, second, third] = [0, 1, 2].map(|index| members[index].as_str());
+    for watched in [
         &[][..],
         &[(first, &[2][..])],
         &[(first, &[2, 3][..]), (second, &[1, 3]), (third, &[1, 2])],
         &[(second, &[1][..]), (third, &[2])],
     ] {
-        assert_eq!(project::lock(&watched(&revision, told), &at("/work"), 9), None, "{told:?}");
+        assert_eq!(views::lock(&with_watches(&revision, watched), &at("/workers"), 9), None, "{watched:?}");
     }
 }
 
 #[test]
-fn only_sequential_members_of_several_sessions_are_candidates() {
+fn lock_candidates_have_numbers_and_several_sessions() {
     for (children, is_candidate) in [
         (&[("a0000000001", 1), ("b0000000002", 2)][..], true),
         (&[("0000000001", 1), ("0000000002", 2)], true),
@@ -81,10 +81,10 @@ fn only_sequential_members_of_several_sessions_are_candidates() {
         (&[("serverUri=a;sequence=0000000001", 1), ("serverUri=b;sequence=0000000002", 2)], false),
         (&[("lock-0000000001", 1), ("lock-0000000002", 2)], false),
     ] {
-        let mut built = Built::default();
+        let mut zk = TestTree::default();
         for (name, session) in children {
-            built.own(&format!("/work/{name}"), *session);
+            zk.ephemeral(&format!("/workers/{name}"), *session);
         }
-        assert_eq!(!built.revision().lock_candidates().is_empty(), is_candidate, "{children:?}");
+        assert_eq!(!zk.revision().lock_candidates().is_empty(), is_candidate, "{children:?}");
     }
 }

@@ -1,24 +1,26 @@
-//! What is set aside, and put back from there.
+//! Moving items to the dead letters, and back to their queues.
 
-use zooscope_model::{Revision, project};
+use zooscope_model::{Revision, views};
 use zooscope_protocol::action::DeadLetter;
-use zooscope_protocol::{Action, Item, Letter, Plan, QueueKind, RefusalCode, Step, Timestamp, Zxid};
+use zooscope_protocol::{
+    Action, DeadLetterOrigin, Item, Plan, QueueKind, RefusalCode, Step, Timestamp, Zxid,
+};
 
-use crate::built::{Built, at, hex};
-use crate::items::{ask, item, target};
+use crate::fixture_tree::{TestTree, at, hex};
+use crate::item_plans::{item, target, try_plan};
 use crate::recorded::Recorded;
 
-fn set_aside(revision: &Revision, item: &Item, to: Option<&str>) -> Result<Plan, RefusalCode> {
+fn move_item(revision: &Revision, item: &Item, to: Option<&str>) -> Result<Plan, RefusalCode> {
     let to = to.map(at);
-    ask(revision, &Action::DeadLetter(DeadLetter { target: target(item), to }))
+    try_plan(revision, &Action::DeadLetter(DeadLetter { target: target(item), to }))
 }
 
-/// A queue from which an item was set aside, with what is kept of it.
-fn letters(origin: &str, prefix: &str) -> Built {
-    let mut built = Built::default();
-    built.create("/app/q/entry-100-0000000004", 0, b"there");
-    built.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007", 0, b"poison");
-    let letter = Letter {
+/// A queue with one dead letter that has this origin.
+fn with_dead_letter(origin: &str, prefix: &str) -> TestTree {
+    let mut zk = TestTree::default();
+    zk.create("/app/q/entry-100-0000000004", 0, b"job");
+    zk.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007", 0, b"poison");
+    let letter = DeadLetterOrigin {
         queue: at("/app/q"),
         origin: at(origin),
         prefix: at(prefix),
@@ -30,25 +32,25 @@ fn letters(origin: &str, prefix: &str) -> Built {
         audit_id: "00".into(),
     };
     let data = serde_json::to_vec(&letter).unwrap();
-    built.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007/origin", 0, &data);
-    built
+    zk.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007/origin", 0, &data);
+    zk
 }
 
 #[test]
-fn an_item_is_set_aside_with_its_origin_and_put_back_from_there() {
+fn dead_letter_plan_stores_origin() {
     let recorded = Recorded::tree("kazoo-2.11-locking-queue").revision;
     let queue = at("/r/kazoo-2.11/lqueue");
     let free = item(&recorded, queue.as_str(), 1);
-    let plan = set_aside(&recorded, &free, None).unwrap();
+    let plan = move_item(&recorded, &free, None).unwrap();
     let letter = at("/r/kazoo-2.11/lqueue-dead-letter/letter-3c962e1f-0000000000000000452");
     let entries = at("/r/kazoo-2.11/lqueue/entries");
     assert_eq!(
         plan.steps,
         [
             Step::TryLock { path: at("/r/kazoo-2.11/lqueue/taken/entry-010-0000000002") },
-            Step::Directory { path: letter.parent().unwrap(), acl_of: entries.clone() },
+            Step::CreateDirectory { path: letter.parent().unwrap(), acl_of: entries.clone() },
             Step::Rename { from: free.path.clone(), path: letter.clone() },
-            Step::Origin {
+            Step::CreateOrigin {
                 path: letter.child("origin").unwrap(),
                 of: free.path.clone(),
                 queue: queue.clone(),
@@ -57,35 +59,35 @@ fn an_item_is_set_aside_with_its_origin_and_put_back_from_there() {
         ]
     );
     let taken = item(&recorded, queue.as_str(), 0);
-    assert_eq!(set_aside(&recorded, &taken, None), Err(RefusalCode::Taken));
-    let made = set_aside(&recorded, &free, Some("/dead/letters")).unwrap().steps.into_iter();
-    let made: Vec<_> = made.filter(|step| matches!(step, Step::Directory { .. })).collect();
-    let directory = |path| Step::Directory { path: at(path), acl_of: entries.clone() };
-    assert_eq!(made, [directory("/dead"), directory("/dead/letters")], "each that is missing is told");
-    for bad in
+    assert_eq!(move_item(&recorded, &taken, None), Err(RefusalCode::Taken));
+    let steps = move_item(&recorded, &free, Some("/dead/letters")).unwrap().steps.into_iter();
+    let created: Vec<_> = steps.filter(|step| matches!(step, Step::CreateDirectory { .. })).collect();
+    let directory = |path| Step::CreateDirectory { path: at(path), acl_of: entries.clone() };
+    assert_eq!(created, [directory("/dead"), directory("/dead/letters")]);
+    for reserved in
         ["/r/kazoo-2.11/lqueue/entries/dead", "/r/kazoo-2.11/lqueue", "/zookeeper/dead", "/zooscope/ops", "/"]
     {
-        assert_eq!(set_aside(&recorded, &free, Some(bad)), Err(RefusalCode::NotAllowed), "{bad}");
+        assert_eq!(move_item(&recorded, &free, Some(reserved)), Err(RefusalCode::NotAllowed), "{reserved}");
     }
 }
 
 #[test]
-fn what_was_set_aside_is_no_kazoo_queue_and_tells_where_it_came_from() {
-    let revision = letters("/app/q/entry-100-0000000003", "/app/q/entry-100-").revision();
+fn dead_letter_is_replayed_or_deleted_with_origin() {
+    let revision = with_dead_letter("/app/q/entry-100-0000000003", "/app/q/entry-100-").revision();
     let directory = at("/app/q-dead-letter");
-    let queue = project::queue(&revision, &directory).unwrap();
+    let queue = views::queue(&revision, &directory).unwrap();
     assert_eq!((queue.kind, queue.depth), (QueueKind::DeadLetter, 1));
     assert_eq!(queue.recipe.to_string(), "zooscope.DeadLetters");
     let letter = item(&revision, "/app/q-dead-letter", 0);
     assert_eq!(letter.preview.0, b"poison");
     assert_eq!(letter.sequence, None);
-    let kept = letter.letter.clone().unwrap();
+    let origin = letter.dead_letter_origin.clone().unwrap();
     assert_eq!(
-        (kept.reason.as_str(), kept.origin.as_str()),
+        (origin.reason.as_str(), origin.origin.as_str()),
         ("it breaks the consumer", "/app/q/entry-100-0000000003")
     );
 
-    let plan = ask(&revision, &Action::Replay(target(&letter))).unwrap();
+    let plan = try_plan(&revision, &Action::Replay(target(&letter))).unwrap();
     let origin = letter.path.child("origin").unwrap();
     assert_eq!(
         plan.steps,
@@ -95,76 +97,77 @@ fn what_was_set_aside_is_no_kazoo_queue_and_tells_where_it_came_from() {
         ]
     );
     assert!(plan.warnings[0].sentence.contains("it breaks the consumer"));
-    let plan = ask(&revision, &Action::Delete(target(&letter))).unwrap();
-    let deleted: Vec<_> = plan.deleted().map(|znode| znode.path.clone()).collect();
+    let plan = try_plan(&revision, &Action::Delete(target(&letter))).unwrap();
+    let deleted: Vec<_> = plan.deleted_znodes().map(|znode| znode.path.clone()).collect();
     assert_eq!(deleted, [letter.path.clone(), origin]);
     for action in [
         Action::Requeue(target(&letter).into()),
         Action::DeadLetter(DeadLetter { target: target(&letter), to: None }),
     ] {
-        assert_eq!(ask(&revision, &action), Err(RefusalCode::NotAllowed));
+        assert_eq!(try_plan(&revision, &action), Err(RefusalCode::NotAllowed));
     }
-    let items = project::items(&revision, &at("/app/q"), 0, 9).unwrap();
+    let items = views::items(&revision, &at("/app/q"), 0, 9).unwrap();
     assert_eq!(
-        ask(&revision, &Action::Replay(target(&items[0]))),
+        try_plan(&revision, &Action::Replay(target(&items[0]))),
         Err(RefusalCode::NotAllowed),
-        "it is no letter"
+        "it is no dead letter"
     );
 }
 
 #[test]
-fn the_directory_of_the_dead_is_recognised_at_whatever_speed_it_is_read() {
-    let mut built = Built::default();
-    built.dir("/app/q-dead-letter");
-    let empty = built.revision();
-    built.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007", 0, b"poison");
-    let half = built.after(&empty);
-    assert_eq!(item(&half, "/app/q-dead-letter", 0).letter, None);
-    let whole = letters("/app/q/entry-100-0000000003", "/app/q/entry-100-").after(&half);
-    assert!(item(&whole, "/app/q-dead-letter", 0).letter.is_some());
+fn dead_letter_without_origin_is_recognised() {
+    let mut zk = TestTree::default();
+    zk.dir("/app/q-dead-letter");
+    let empty = zk.revision();
+    zk.create("/app/q-dead-letter/letter-0badcafe-0000000000000000007", 0, b"poison");
+    let without_origin = zk.after(&empty);
+    assert_eq!(item(&without_origin, "/app/q-dead-letter", 0).dead_letter_origin, None);
+    let complete =
+        with_dead_letter("/app/q/entry-100-0000000003", "/app/q/entry-100-").after(&without_origin);
+    assert!(item(&complete, "/app/q-dead-letter", 0).dead_letter_origin.is_some());
 }
 
 #[test]
-fn an_origin_that_this_console_did_not_write_leads_nowhere() {
+fn foreign_dead_letter_origin_is_refused() {
     for (origin, prefix) in [
         ("/app/q/entry-100-0000000003", "/elsewhere/entry-100-"),
         ("/elsewhere/entry-100-0000000003", "/elsewhere/entry-100-"),
         ("/app/q/entry-100-0000000003", "/app/q/other-"),
     ] {
-        let revision = letters(origin, prefix).revision();
+        let revision = with_dead_letter(origin, prefix).revision();
         let letter = item(&revision, "/app/q-dead-letter", 0);
         assert_eq!(
-            ask(&revision, &Action::Replay(target(&letter))),
+            try_plan(&revision, &Action::Replay(target(&letter))),
             Err(RefusalCode::NotAllowed),
             "{prefix}"
         );
     }
-    let mut drained = letters("/app/q/entry-100-0000000003", "/app/q/entry-100-");
-    drained.delete("/app/q/entry-100-0000000004");
-    let revision = drained.revision();
+    let mut zk = with_dead_letter("/app/q/entry-100-0000000003", "/app/q/entry-100-");
+    zk.delete("/app/q/entry-100-0000000004");
+    let revision = zk.revision();
     let letter = item(&revision, "/app/q-dead-letter", 0);
-    assert!(ask(&revision, &Action::Replay(target(&letter))).is_ok(), "a drained queue takes it back");
-    drained.delete("/app/q");
-    let revision = drained.revision();
+    assert!(try_plan(&revision, &Action::Replay(target(&letter))).is_ok(), "the queue is empty");
+    zk.delete("/app/q");
+    let revision = zk.revision();
     assert_eq!(
-        ask(&revision, &Action::Replay(target(&letter))),
+        try_plan(&revision, &Action::Replay(target(&letter))),
         Err(RefusalCode::NotAllowed),
-        "no queue, no way"
+        "the queue is deleted"
     );
 }
 
 #[test]
-fn what_was_set_aside_never_goes_into_a_lock_that_nobody_holds() {
+fn dead_letter_is_not_replayed_into_idle_lock() {
     let prefix = format!("/app/q/{}__lock__", hex(7));
-    let mut built = letters(&format!("{prefix}0000000001"), &prefix);
-    built.delete("/app/q/entry-100-0000000004");
+    let mut zk = with_dead_letter(&format!("{prefix}0000000001"), &prefix);
+    zk.delete("/app/q/entry-100-0000000004");
     let contender = format!("/app/q/{}__lock__0000000002", hex(8));
-    built.own(&contender, 5);
-    let held = built.revision();
-    assert_eq!(project::lock(&held, &at("/app/q"), 9).unwrap().held_by, 1);
-    built.delete(&contender);
-    let idle = built.after(&held);
-    assert_eq!(project::lock(&idle, &at("/app/q"), 9).unwrap().held_by, 0);
+    zk.ephemeral(&contender, 5);
+    let held = zk.revision();
+    assert_eq!(views::lock(&held, &at("/app/q"), 9).unwrap().held_by, 1);
+    zk.delete(&contender);
+    let idle = zk.after(&held);
+    assert_eq!(views::lock(&idle, &at("/app/q"), 9).unwrap().held_by, 0);
     let letter = item(&idle, "/app/q-dead-letter", 0);
-    assert_eq!(ask(&idle, &Action::Replay(target(&letter))), Err(RefusalCode::NotAllowed));
+    assert_eq!(try_plan(&idle, &Action::Replay(target(&letter))), Err(RefusalCode::NotAllowed));
 }

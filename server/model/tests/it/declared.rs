@@ -1,21 +1,22 @@
-//! Declared recipes: what is refused, what is recognised, and that the laws hold with them too.
+//! Declared recipes: their validation, the recognised locks and queues, and their updates.
 
 use std::sync::Arc;
 
 use proptest::prelude::*;
 use zooscope_model::{
-    Catalog, Declarations, Declared, Record, Revision, Tree, diff, known_recipes, plan, project,
+    Catalog, Declarations, Declared, Record, Revision, Tree, built_in_recipes, plan, views,
 };
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, KnownKind};
+use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 use zooscope_protocol::{
-    Action, Confidence, Declaration, LockKind, MemberState, Mode, QueueKind, RefusalCode, Stat, Status, Step,
-    Target, Timestamp, ZnodePath, Zxid,
+    Action, ClusterStatus, Confidence, Declaration, LockKind, LockMode, MemberState, QueueKind, RefusalCode,
+    Stat, Step, Target, Timestamp, ZnodePath, Zxid,
 };
 
-use crate::laws::{apply, change};
+use crate::properties::{apply, change};
 use crate::recorded::{Recorded, info};
+use crate::restricted::ByName;
 
 pub(crate) fn declaration(name: &str, path: &str, kind: DeclaredKind, members: &str) -> Declaration {
     Declaration {
@@ -40,7 +41,7 @@ fn path(text: &str) -> ZnodePath {
     ZnodePath::parse(text).unwrap()
 }
 
-/// A tree of `(path, owner, data)`, each created in the transaction of its place in the list; an owner of 0 is none.
+/// A tree of `(path, owner, data)`, created in this order. Owner 0 creates a persistent znode.
 fn tree(znodes: &[(&str, i64, &str)]) -> Tree {
     let mut tree = Tree::default();
     for (number, (at, owner, data)) in znodes.iter().enumerate() {
@@ -59,8 +60,8 @@ fn tree(znodes: &[(&str, i64, &str)]) -> Tree {
 
 fn revision(tree: Tree, declarations: Arc<Declarations>) -> Revision {
     let at = Timestamp(1_000_000);
-    let first = Revision::first(info(Status::Scanning), at).with_declarations(declarations, at);
-    first.next(tree, info(Status::Live), at)
+    let first = Revision::first(info(ClusterStatus::Scanning), at).with_declarations(declarations, at);
+    first.next(tree, info(ClusterStatus::Live), at)
 }
 
 fn names(members: &[zooscope_protocol::Member]) -> Vec<&str> {
@@ -68,7 +69,7 @@ fn names(members: &[zooscope_protocol::Member]) -> Vec<&str> {
 }
 
 #[test]
-fn what_cannot_be_looked_for_is_refused_with_the_key_that_is_wrong() {
+fn invalid_declaration_names_its_key() {
     type Change = fn(&mut Declaration);
     let cases: [(Change, &str); 20] = [
         (|d| d.name = String::new(), "name"),
@@ -118,7 +119,7 @@ fn what_cannot_be_looked_for_is_refused_with_the_key_that_is_wrong() {
 }
 
 #[test]
-fn a_mutex_stands_by_its_signed_numbers_and_tells_who_it_is() {
+fn declared_mutex_uses_signed_numbers_and_identity() {
     let mutex = Declaration {
         identity: IdentityDecoder::Json("/owner/host".into()),
         ..declaration("orders", "/app/*/locks/*", DeclaredKind::Mutex, r"w-(?<sequence>-?\d+)")
@@ -130,19 +131,19 @@ fn a_mutex_stands_by_its_signed_numbers_and_tells_who_it_is() {
         ("/app/eu/locks/a", 0, ""),
         ("/app/eu/locks/a/w-0000000002", 7, r#"{"owner": {"host": "h2"}}"#),
         ("/app/eu/locks/a/w--000000001", 8, r#"{"owner": {"host": "h1"}}"#),
-        ("/app/eu/locks/a/w-99999999999", 9, "a number that ZooKeeper cannot give"),
+        ("/app/eu/locks/a/w-99999999999", 9, "a number that ZooKeeper cannot assign"),
         ("/app/eu/locks/b", 0, ""),
         ("/app/eu/locks/c", 0, ""),
         ("/app/eu/locks/c/other", 0, ""),
     ]);
     let revision = revision(tree, declarations([mutex]));
-    let locks = project::lock_paths(&revision, "", LockSort::Path);
+    let locks = views::lock_paths(&revision, "", LockSort::Path);
     assert_eq!(
         locks,
         [path("/app/eu/locks/a"), path("/app/eu/locks/b")],
-        "the idle one too, the foreign one not"
+        "an idle lock, but no directory without members"
     );
-    let lock = project::lock(&revision, &locks[0], 10).unwrap();
+    let lock = views::lock(&revision, &locks[0], 10).unwrap();
     assert_eq!(lock.recipe.to_string(), "declared.orders");
     assert_eq!((lock.kind, lock.confidence), (LockKind::Mutex, Confidence::Declared));
     assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(1), 1, 1));
@@ -154,14 +155,14 @@ fn a_mutex_stands_by_its_signed_numbers_and_tells_who_it_is() {
         foreign.sentence.contains("w-99999999999") && foreign.sentence.contains("`members`"),
         "{foreign:?}"
     );
-    let because = project::lock_because(&revision, &locks[0]);
+    let because = views::lock_because(&revision, &locks[0]);
     assert!(because.starts_with("The configuration declares it as `orders`: "), "{because}");
-    let idle = project::lock(&revision, &locks[1], 10).unwrap();
+    let idle = views::lock(&revision, &locks[1], 10).unwrap();
     assert_eq!((idle.held_by, idle.blocked), (0, 0));
 }
 
 #[test]
-fn the_first_few_hold_a_semaphore_in_the_order_of_their_creation() {
+fn first_members_hold_declared_semaphore() {
     let semaphore = Declaration {
         capacity: Some(2),
         identity: IdentityDecoder::Hex,
@@ -175,17 +176,17 @@ fn the_first_few_hold_a_semaphore_in_the_order_of_their_creation() {
         ("/slots/a", 4, ""),
     ]);
     let revision = revision(tree, declarations([semaphore]));
-    let lock = project::lock(&revision, &path("/slots"), 10).unwrap();
+    let lock = views::lock(&revision, &path("/slots"), 10).unwrap();
     assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(2), 2, 2));
     assert_eq!((names(&lock.holders), names(&lock.waiters)), (vec!["z", "c"], vec!["b", "a"]));
     assert_eq!(lock.holders[0].identity.as_deref(), Some("017f"));
-    assert_eq!((lock.holders[0].sequence, lock.holders[0].mode), (None, Mode::Lease));
-    assert_eq!(lock.waiters[0].waits_for, Some(path("/slots")), "whichever of the two goes");
+    assert_eq!((lock.holders[0].sequence, lock.holders[0].mode), (None, LockMode::Lease));
+    assert_eq!(lock.waiters[0].waits_for, Some(path("/slots")), "any holder makes room");
     assert_eq!(lock.waiters[1].waits_for, Some(path("/slots")));
 }
 
 #[test]
-fn readers_and_writers_an_election_and_a_group_have_their_own_rules() {
+fn declared_kinds_have_their_holder_rules() {
     let all = declarations([
         Declaration {
             readers: Some("^r".into()),
@@ -207,19 +208,22 @@ fn readers_and_writers_an_election_and_a_group_have_their_own_rules() {
         ("/crew/a", 2, ""),
     ]);
     let revision = revision(tree, all);
-    let lock = |at: &str| project::lock(&revision, &path(at), 10).unwrap();
+    let lock = |at: &str| views::lock(&revision, &path(at), 10).unwrap();
     let rw = lock("/rw");
     assert_eq!(names(&rw.holders), ["r0000000001", "r0000000002"]);
     assert_eq!(names(&rw.waiters), ["w0000000003", "r0000000004"]);
-    assert_eq!((rw.waiters[0].mode, rw.waiters[1].mode), (Mode::Write, Mode::Read));
-    assert_eq!((lock("/lead").kind, lock("/lead").holders[0].mode), (LockKind::Election, Mode::Candidate));
+    assert_eq!((rw.waiters[0].mode, rw.waiters[1].mode), (LockMode::Write, LockMode::Read));
+    assert_eq!(
+        (lock("/lead").kind, lock("/lead").holders[0].mode),
+        (LockKind::Election, LockMode::Candidate)
+    );
     let crew = lock("/crew");
     assert_eq!((crew.kind, names(&crew.holders)), (LockKind::Group, vec!["b", "a"]));
     assert!(crew.holders.iter().all(|member| member.state == MemberState::Present));
 }
 
 #[test]
-fn queues_are_taken_from_by_number_and_by_priority() {
+fn declared_queues_are_sorted_by_number_or_priority() {
     let all = declarations([
         declaration("jobs", "/jobs", DeclaredKind::Queue, r"job-(?<sequence>\d+)"),
         declaration(
@@ -248,32 +252,32 @@ fn queues_are_taken_from_by_number_and_by_priority() {
     ]);
     let revision = revision(tree, all);
     let items = |at: &str| -> Vec<String> {
-        let items = project::items(&revision, &path(at), 0, 10).unwrap();
+        let items = views::items(&revision, &path(at), 0, 10).unwrap();
         items.into_iter().map(|item| item.name).collect()
     };
     assert_eq!(items("/jobs"), ["job-0000000001", "job-0000000002"]);
     assert_eq!(items("/ranked"), ["p-1-0000000002", "p5-0000000000", "p5-0000000001"]);
     assert_eq!(items("/bare"), ["z", "a"]);
-    let ranked = project::queue(&revision, &path("/ranked")).unwrap();
+    let ranked = views::queue(&revision, &path("/ranked")).unwrap();
     assert_eq!(
         (ranked.kind, ranked.depth, ranked.confidence),
         (QueueKind::Priority, 3, Confidence::Declared)
     );
-    assert_eq!(ranked.oldest, Some(Timestamp(7_000)), "the lowest number, not the first to be taken");
-    assert_eq!(project::items(&revision, &path("/ranked"), 0, 1).unwrap()[0].priority, Some(-1));
-    assert_eq!(project::queue(&revision, &path("/bare")).unwrap().oldest, Some(Timestamp(9_000)));
-    let queues = project::queue_paths(&revision, "/deep", QueueSort::Path);
-    assert_eq!(queues, [path("/deep/x")], "an item is no queue, a directory of other things neither");
+    assert_eq!(ranked.oldest, Some(Timestamp(7_000)), "the lowest number, not the highest priority");
+    assert_eq!(views::items(&revision, &path("/ranked"), 0, 1).unwrap()[0].priority, Some(-1));
+    assert_eq!(views::queue(&revision, &path("/bare")).unwrap().oldest, Some(Timestamp(9_000)));
+    let queues = views::queue_paths(&revision, "/deep", QueueSort::Path);
+    assert_eq!(queues, [path("/deep/x")], "neither items nor directories without items");
 }
 
 #[test]
-fn an_action_is_planned_only_where_the_declaration_makes_it_safe() {
+fn unsafe_declaration_refuses_actions() {
     let numbered = |unique_names| Declaration {
         unique_names,
         ..declaration("n", "/l", DeclaredKind::Mutex, r"[a-z]+-(?<sequence>\d+)")
     };
     let lock = tree(&[("/l", 0, ""), ("/l/a-0000000001", 1, "me"), ("/l/b-0000000002", 2, "")]);
-    let released = |declaration: Declaration, name: &str| {
+    let try_release = |declaration: Declaration, name: &str| {
         let revision = revision(lock.clone(), declarations([declaration]));
         let (path, stat) =
             (path(&format!("/l/{name}")), *revision.tree.get(&path(&format!("/l/{name}"))).unwrap().stat());
@@ -281,18 +285,18 @@ fn an_action_is_planned_only_where_the_declaration_makes_it_safe() {
         plan(&revision, "c", &Action::Release(target)).map_err(|refusal| refusal.code)
     };
     let delete = Step::Delete { path: path("/l/a-0000000001"), version: 0 };
-    let pinned = released(numbered(false), "a-0000000001").unwrap();
+    let pinned = try_release(numbered(false), "a-0000000001").unwrap();
     assert_eq!(pinned.steps, [Step::Pin { path: path("/l"), czxid: Zxid(1) }, delete.clone()]);
     assert_eq!(pinned.identities[0].identity.as_deref(), Some("me"));
-    assert_eq!(released(numbered(true), "a-0000000001").unwrap().steps, [delete]);
-    assert_eq!(released(numbered(false), "b-0000000002"), Err(RefusalCode::NotHolder));
+    assert_eq!(try_release(numbered(true), "a-0000000001").unwrap().steps, [delete]);
+    assert_eq!(try_release(numbered(false), "b-0000000002"), Err(RefusalCode::NotHolder));
     let nameless = declaration("n", "/l", DeclaredKind::Mutex, ".*");
     let shown = revision(lock.clone(), declarations([nameless.clone()]));
-    let why = project::lock(&shown, &path("/l"), 1).unwrap().hands_off.unwrap();
-    assert!(why.contains("unique_names"), "why it is off is told with the lock: {why}");
-    assert_eq!(released(nameless, "a-0000000001"), Err(RefusalCode::NotAllowed));
+    let why = views::lock(&shown, &path("/l"), 1).unwrap().hands_off.unwrap();
+    assert!(why.contains("unique_names"), "{why}");
+    assert_eq!(try_release(nameless, "a-0000000001"), Err(RefusalCode::NotAllowed));
     let group = declaration("n", "/l", DeclaredKind::Group, r".*-(?<sequence>\d+)");
-    assert_eq!(released(group, "a-0000000001"), Err(RefusalCode::NotAllowed));
+    assert_eq!(try_release(group, "a-0000000001"), Err(RefusalCode::NotAllowed));
 
     let queue = tree(&[
         ("/l", 0, ""),
@@ -300,7 +304,7 @@ fn an_action_is_planned_only_where_the_declaration_makes_it_safe() {
         ("/l/p7-0000000002-x", 0, ""),
         ("/l/p7-3", 0, ""),
     ]);
-    let requeued = |members: &str, name: &str| {
+    let try_requeue = |members: &str, name: &str| {
         let declared = declaration("q", "/l", DeclaredKind::PriorityQueue, members);
         let revision = revision(queue.clone(), declarations([declared]));
         let target = Target {
@@ -312,17 +316,21 @@ fn an_action_is_planned_only_where_the_declaration_makes_it_safe() {
         plan(&revision, "c", &Action::Requeue(target.into())).map_err(|refusal| refusal.code)
     };
     let members = r"p(?<priority>\d)-(?<sequence>\d+)(-x)?";
-    let moved = requeued(members, "p7-0000000001").unwrap();
+    let moved = try_requeue(members, "p7-0000000001").unwrap();
     assert_eq!(moved.steps, [Step::Move { from: path("/l/p7-0000000001"), prefix: path("/l/p7-") }]);
-    assert_eq!(requeued(members, "p7-0000000002-x"), Err(RefusalCode::NotAllowed), "not at the end");
-    assert_eq!(requeued(members, "p7-3"), Err(RefusalCode::NotAllowed), "no number of ZooKeeper's");
+    assert_eq!(
+        try_requeue(members, "p7-0000000002-x"),
+        Err(RefusalCode::NotAllowed),
+        "its number is not at the end"
+    );
+    assert_eq!(try_requeue(members, "p7-3"), Err(RefusalCode::NotAllowed), "it has too few digits");
 }
 
 #[test]
-fn a_likely_lock_may_be_released_once_it_is_declared() {
+fn likely_lock_is_released_once_declared() {
     let recorded = Recorded::tree("rust-zookeeper-client-shared");
-    let lock = project::lock_paths(&recorded.revision, "", LockSort::Path).remove(0);
-    let before = project::lock(&recorded.revision, &lock, 10).unwrap();
+    let lock = views::lock_paths(&recorded.revision, "", LockSort::Path).remove(0);
+    let before = views::lock(&recorded.revision, &lock, 10).unwrap();
     assert_eq!(before.confidence, Confidence::Likely);
     let holder = &before.holders[0];
     let target = Target {
@@ -335,36 +343,33 @@ fn a_likely_lock_may_be_released_once_it_is_declared() {
     assert_eq!(plan(&recorded.revision, "c", &action).unwrap_err().code, RefusalCode::NotAllowed);
     let ours = declaration("ours", lock.as_str(), DeclaredKind::Mutex, r".*-(?<sequence>\d{10})");
     let declared = recorded.revision.with_declarations(declarations([ours]), recorded.revision.at);
-    let after = project::lock(&declared, &lock, 10).unwrap();
+    let after = views::lock(&declared, &lock, 10).unwrap();
     assert_eq!(after.confidence, Confidence::Declared);
     assert_eq!((&after.holders, &after.waiters), (&before.holders, &before.waiters));
     plan(&declared, "c", &action).unwrap();
     let again = declared.with_declarations(Arc::default(), declared.at);
-    assert_eq!(project::lock(&again, &lock, 10).unwrap().confidence, Confidence::Likely);
+    assert_eq!(views::lock(&again, &lock, 10).unwrap().confidence, Confidence::Likely);
 }
 
 #[test]
-fn a_trial_tells_what_would_be_recognised_and_changes_nothing() {
+fn trial_shows_matches_without_changes() {
     let recorded = Recorded::tree("kazoo-2.11-lock");
-    let lock = project::lock_paths(&recorded.revision, "", LockSort::Path).remove(0);
+    let lock = views::lock_paths(&recorded.revision, "", LockSort::Path).remove(0);
     let parent = lock.parent().unwrap();
     let ours = declaration("ours", &format!("{parent}/*"), DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
-    let trial =
-        project::trial(&recorded.revision, Declared::new(ours).unwrap(), "as TOML".to_owned(), |_| true)
-            .unwrap();
+    let trial = views::trial(&recorded.revision, Declared::new(ours).unwrap(), "as TOML".to_owned()).unwrap();
     assert_eq!((trial.paths, trial.recognised, trial.toml.as_str()), (1, 1, "as TOML"));
     let found = &trial.matches[0];
     assert_eq!((&found.path, found.members, found.others, found.waiting), (&lock, 3, 0, 2));
-    assert_eq!(found.holders, project::lock(&recorded.revision, &lock, 10).unwrap().holders);
+    assert_eq!(found.holders, views::lock(&recorded.revision, &lock, 10).unwrap().holders);
     assert_eq!(found.today.as_ref().unwrap().to_string(), "kazoo.Lock or kazoo.Election or kazoo.WriteLock");
     let none = declaration("none", "/nowhere/*", DeclaredKind::Mutex, ".*");
-    let trial =
-        project::trial(&recorded.revision, Declared::new(none).unwrap(), String::new(), |_| true).unwrap();
+    let trial = views::trial(&recorded.revision, Declared::new(none).unwrap(), String::new()).unwrap();
     assert_eq!((trial.paths, trial.matches.len()), (0, 0));
 }
 
 #[test]
-fn a_trial_warns_of_the_places_of_other_systems_whether_or_not_they_are_declared_today() {
+fn trial_warns_of_other_systems() {
     let znodes = [
         ("/kafka", 0, ""),
         ("/kafka/brokers", 0, ""),
@@ -377,8 +382,7 @@ fn a_trial_warns_of_the_places_of_other_systems_whether_or_not_they_are_declared
     let brokers = || declaration("brokers", "/kafka/*/ids", DeclaredKind::Group, ".*");
     for declared in [Arc::default(), declarations([brokers()])] {
         let live = revision(tree(&znodes), declared);
-        let trial =
-            project::trial(&live, Declared::new(brokers()).unwrap(), String::new(), |_| true).unwrap();
+        let trial = views::trial(&live, Declared::new(brokers()).unwrap(), String::new()).unwrap();
         assert_eq!((trial.paths, trial.protected), (2, 1), "{trial:?}");
         let (ids, ours) = (&trial.matches[0], &trial.matches[1]);
         assert_eq!((ids.path.as_str(), ours.path.as_str()), ("/kafka/brokers/ids", "/kafka/locks/ids"));
@@ -399,8 +403,9 @@ fn trial_ignores_hidden_znodes() {
     ];
     let live = revision(tree(&znodes), Arc::default());
     let group = Declared::new(declaration("g", "/l/*", DeclaredKind::Group, ".*")).unwrap();
-    let trial =
-        project::trial(&live, group, String::new(), |path| !path.as_str().contains("secret")).unwrap();
+    let rules = ByName { hidden: "secret", ..ByName::default() };
+    let visible = Revision::restricted(&Arc::new(live), &rules, None);
+    let trial = views::trial(&visible, group, String::new()).unwrap();
     assert_eq!((trial.paths, trial.recognised), (1, 1), "{trial:?}");
     let found = &trial.matches[0];
     assert_eq!((found.path.as_str(), found.members, found.others), ("/l/open", 1, 0));
@@ -408,17 +413,17 @@ fn trial_ignores_hidden_znodes() {
 }
 
 #[test]
-fn what_was_declared_and_is_empty_is_forgotten_with_its_declaration() {
+fn empty_lock_is_forgotten_with_its_declaration() {
     let mutex = declaration("m", "/l/*", DeclaredKind::Mutex, ".*");
     let live = revision(tree(&[("/l", 0, ""), ("/l/a", 0, "")]), declarations([mutex]));
-    assert_eq!(project::lock_paths(&live, "", LockSort::Path), [path("/l/a")]);
+    assert_eq!(views::lock_paths(&live, "", LockSort::Path), [path("/l/a")]);
     let without = live.with_declarations(Arc::default(), live.at);
-    assert!(project::lock_paths(&without, "", LockSort::Path).is_empty());
+    assert!(views::lock_paths(&without, "", LockSort::Path).is_empty());
 }
 
 #[test]
-fn every_recipe_that_is_recognised_is_told_among_the_known() {
-    let known = known_recipes();
+fn built_in_recipes_include_recorded_ones() {
+    let known = built_in_recipes();
     for file in Recorded::files() {
         for folder in ["trees", "not-locks"] {
             if !std::fs::exists(format!("{}/tests/fixtures/{folder}/{file}.json", env!("CARGO_MANIFEST_DIR")))
@@ -428,26 +433,26 @@ fn every_recipe_that_is_recognised_is_told_among_the_known() {
             }
             let recorded = if folder == "trees" { Recorded::tree(&file) } else { Recorded::not_lock(&file) };
             let revision = &recorded.revision;
-            let locks = project::lock_paths(revision, "", LockSort::Path).into_iter().map(|path| {
-                let lock = project::lock(revision, &path, 0).unwrap();
-                (lock.recipe, KnownKind::Lock(lock.kind), lock.confidence)
+            let locks = views::lock_paths(revision, "", LockSort::Path).into_iter().map(|path| {
+                let lock = views::lock(revision, &path, 0).unwrap();
+                (lock.recipe, RecipeKind::Lock(lock.kind), lock.confidence)
             });
-            let queues = project::queue_paths(revision, "", QueueSort::Path).into_iter().map(|path| {
-                let queue = project::queue(revision, &path).unwrap();
-                (queue.recipe, KnownKind::Queue(queue.kind), queue.confidence)
+            let queues = views::queue_paths(revision, "", QueueSort::Path).into_iter().map(|path| {
+                let queue = views::queue(revision, &path).unwrap();
+                (queue.recipe, RecipeKind::Queue(queue.kind), queue.confidence)
             });
             for (recipe, kind, confidence) in locks.chain(queues) {
-                let told = known.iter().any(|known| {
+                let is_known = known.iter().any(|known| {
                     known.recipe == recipe && known.kind == kind && known.confidence <= confidence
                 });
-                assert!(told, "{file}: {recipe} ({kind:?}, {confidence:?}) has no line in recipe/known.rs");
+                assert!(is_known, "{file}: {recipe} ({kind:?}, {confidence:?})");
             }
         }
     }
 }
 
-/// Declarations that are about the directories of arbitrary trees, and about names that libraries give too.
-fn some() -> impl Strategy<Value = Arc<Declarations>> {
+/// Declarations that match the directories of arbitrary trees, and names that libraries use.
+fn any_declarations() -> impl Strategy<Value = Arc<Declarations>> {
     let all = [
         declaration("mutex", "/s", DeclaredKind::Mutex, r".*-(?<sequence>-?\d+)"),
         declaration("idle", "/*", DeclaredKind::Mutex, "[a-z]{1,3}"),
@@ -471,46 +476,44 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn kept_by_changes_and_by_declarations_it_equals_what_is_made_from_scratch(
-        steps in proptest::collection::vec((proptest::collection::vec(change(), 1..8), proptest::option::weighted(0.3, some())), 1..8),
-        first in some(),
+    fn updated_declared_catalog_equals_new_one(
+        steps in proptest::collection::vec((proptest::collection::vec(change(), 1..8), proptest::option::weighted(0.3, any_declarations())), 1..8),
+        first in any_declarations(),
     ) {
         let mut tree = Tree::default();
-        let mut revision = Revision::first(info(Status::Live), Timestamp(0)).with_declarations(first, Timestamp(0));
+        let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0)).with_declarations(first, Timestamp(0));
         for (batch, declarations) in steps {
             batch.iter().for_each(|change| apply(&mut tree, change));
-            let before = revision.tree.clone();
-            let kept = revision.catalog.update(&before, &tree, &diff(&before, &tree));
-            revision = revision.next(tree.clone(), info(Status::Live), Timestamp(1));
-            prop_assert_eq!(&kept, &revision.catalog);
+            revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
+            prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, revision.declarations().clone()));
             if let Some(declarations) = declarations {
                 revision = revision.with_declarations(declarations, Timestamp(2));
+                prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, revision.declarations().clone()));
             }
-            prop_assert_eq!(&revision.catalog, &Catalog::of_declared(&tree, revision.declarations().clone()));
         }
     }
 
     #[test]
-    fn every_declared_lock_and_queue_can_be_shown_and_counts_agree(
+    fn declared_locks_and_queues_have_consistent_views(
         changes in proptest::collection::vec(change(), 0..40),
-        declarations in some(),
+        declarations in any_declarations(),
     ) {
         let mut tree = Tree::default();
         changes.iter().for_each(|change| apply(&mut tree, change));
         let revision = revision(tree, declarations);
-        for path in project::lock_paths(&revision, "", LockSort::Path) {
-            let lock = project::lock(&revision, &path, usize::MAX).unwrap();
+        for path in views::lock_paths(&revision, "", LockSort::Path) {
+            let lock = views::lock(&revision, &path, usize::MAX).unwrap();
             prop_assert_eq!(lock.held_by as usize, lock.holders.len(), "holders of {}", &path);
             prop_assert_eq!(lock.blocked as usize, lock.waiters.len(), "waiters of {}", &path);
         }
-        for path in project::queue_paths(&revision, "", QueueSort::Path) {
-            let queue = project::queue(&revision, &path).unwrap();
-            let items = project::items(&revision, &path, 0, usize::MAX).unwrap();
+        for path in views::queue_paths(&revision, "", QueueSort::Path) {
+            let queue = views::queue(&revision, &path).unwrap();
+            let items = views::items(&revision, &path, 0, usize::MAX).unwrap();
             prop_assert_eq!(queue.depth as usize, items.len(), "items of {}", &path);
             prop_assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()), "{}", &path);
         }
         for declaration in revision.declarations().iter() {
-            let trial = project::trial(&revision, Declared::new(declaration.clone()).unwrap(), String::new(), |_| true).unwrap();
+            let trial = views::trial(&revision, Declared::new(declaration.clone()).unwrap(), String::new()).unwrap();
             prop_assert!(trial.recognised <= trial.paths);
         }
         zooscope_model::deadlocks(&revision);

@@ -1,71 +1,71 @@
-//! What is wrong: each kind appears where it should and nowhere else.
+//! Findings: when each one is reported, and when not.
 
 use std::sync::Arc;
 
-use zooscope_model::{Revision, plan, project};
-use zooscope_protocol::{About, Action, Finding, Peer, Severity, Target, Timestamp};
+use zooscope_model::{Revision, plan, views};
+use zooscope_protocol::{Action, ClientInfo, Finding, FindingSubject, Severity, Target, Timestamp};
 
-use crate::built::{Built, at, guid, hex, later, peer};
+use crate::fixture_tree::{TestTree, after_seconds, at, client_report, guid, hex};
 use crate::recorded::Recorded;
 
-pub(crate) fn all(revision: &Revision) -> Vec<Finding> {
-    project::findings(revision, None, usize::MAX).rows
+pub(crate) fn findings(revision: &Revision) -> Vec<Finding> {
+    views::findings(revision, None, usize::MAX).rows
 }
 
-/// The finding of a code, if there is one; never two.
-pub(crate) fn one(revision: &Revision, code: &str) -> Option<Finding> {
-    let mut found = project::findings(revision, Some(code), usize::MAX).rows;
+/// The only finding of a code, if there is one.
+pub(crate) fn find(revision: &Revision, code: &str) -> Option<Finding> {
+    let mut found = views::findings(revision, Some(code), usize::MAX).rows;
     assert!(found.len() < 2, "{found:?}");
     found.pop()
 }
 
-pub(crate) fn told(revision: &Revision, code: &str) -> Finding {
-    one(revision, code).unwrap_or_else(|| panic!("{code} is not among {:?}", all(revision)))
+pub(crate) fn expect(revision: &Revision, code: &str) -> Finding {
+    find(revision, code).unwrap_or_else(|| panic!("no {code} in {:?}", findings(revision)))
 }
 
-pub(crate) fn child(built: &Built, directory: &str, place: usize) -> String {
-    let znode = built.tree.get(&at(directory)).unwrap();
+/// The path of a child, by the order of creation.
+pub(crate) fn nth_child(zk: &TestTree, directory: &str, index: usize) -> String {
+    let znode = zk.tree.get(&at(directory)).unwrap();
     let mut names: Vec<_> = znode.children().map(|(name, child)| (child.stat().czxid, name)).collect();
     names.sort_unstable();
-    format!("{directory}/{}", names[place].1)
+    format!("{directory}/{}", names[index].1)
 }
 
 #[test]
-fn no_recorded_tree_is_told_to_be_worse_than_it_is() {
-    // What is broken by design, and how.
-    let broken = [
+fn recorded_trees_have_no_false_findings() {
+    // These recordings show a problem.
+    let expected = [
         ("curator-5.7-mutex-deadlock", "deadlock"),
         ("curator-5.7-mutex-same-session", "self_wait"),
         ("kazoo-2.11-lock-nonephemeral", "persistent_contender"),
         ("kazoo-2.11-lock-self-deadlock", "self_wait"),
     ];
     for file in Recorded::files() {
-        let revision = Recorded::named(&file).revision;
-        let seconds = later_if_it_ticks(revision);
-        let codes: Vec<String> = all(&seconds)
+        let revision = one_second_later(Recorded::named(&file).revision);
+        let codes: Vec<String> = findings(&revision)
             .into_iter()
-            // How long its clients waited until it was recorded says nothing of a recipe.
+            // The clients waited until the tree was recorded.
             .filter(|finding| finding.severity > Severity::Info && finding.code != "waiting_long")
             .map(|finding| finding.code)
             .collect();
         let expected: Vec<&str> =
-            broken.iter().filter(|(name, _)| *name == file).map(|(_, code)| *code).collect();
-        assert_eq!(codes, expected, "{file}: {:?}", all(&seconds));
+            expected.iter().filter(|(name, _)| *name == file).map(|(_, code)| *code).collect();
+        assert_eq!(codes, expected, "{file}: {:?}", findings(&revision));
     }
 }
 
-/// Lets so many contenders of kazoo's come to a lock and go.
-fn turn_over(built: &mut Built, lock: &str, times: u32) {
+/// Adds contenders to a kazoo lock and removes them.
+fn add_past_contenders(zk: &mut TestTree, lock: &str, times: u32) {
     for object in 0..times {
         let name = format!("{lock}/{}__lock__{object:010}", hex(0xffff_0000 + object));
-        built.own(&name, 99);
-        built.delete(&name);
+        zk.ephemeral(&name, 99);
+        zk.delete(&name);
     }
 }
 
-/// The revision a few seconds later, where time has something to tell.
-fn later_if_it_ticks(revision: Revision) -> Revision {
-    project::findings(&revision, None, 0);
+/// The revision one second later, or the same one if its findings do not depend on the time.
+fn one_second_later(revision: Revision) -> Revision {
+    views::findings(&revision, None, 0);
     match revision.tick(Timestamp(revision.at.0 + 1_000)) {
         Some(next) => next,
         None => revision,
@@ -73,112 +73,121 @@ fn later_if_it_ticks(revision: Revision) -> Revision {
 }
 
 #[test]
-fn a_lock_that_is_held_beyond_the_threshold_while_others_wait_is_told_in_steps() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1]);
-    let alone = built.revision();
-    assert_eq!(alone.tick(Timestamp(alone.at.0 + 900_000)).map(|later| all(&later)), None, "nobody waits");
-    turn_over(&mut built, "/m", 10);
-    built.kazoo("/m", &[1, 2]);
-    let now = built.revision();
+fn long_held_lock_is_reported_by_thresholds() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1]);
+    let alone = zk.revision();
+    assert_eq!(
+        alone.tick(Timestamp(alone.at.0 + 900_000)).map(|later| findings(&later)),
+        None,
+        "nobody waits"
+    );
+    add_past_contenders(&mut zk, "/m", 10);
+    zk.kazoo("/m", &[1, 2]);
+    let now = zk.revision();
     let severity = |seconds: i64| {
         let later = now.tick(Timestamp(now.at.0 + seconds * 1_000)).unwrap();
-        one(&later, "held_long").map(|finding| finding.severity)
+        find(&later, "held_long").map(|finding| finding.severity)
     };
     assert_eq!(severity(50), None);
     assert_eq!(severity(65), Some(Severity::Info));
     assert_eq!(severity(305), Some(Severity::Warn));
     assert_eq!(severity(605), Some(Severity::Critical));
-    let sentences = [100, 101]
-        .map(|seconds| told(&now.tick(Timestamp(now.at.0 + seconds * 1_000)).unwrap(), "held_long").sentence);
-    assert_eq!(sentences[0], sentences[1], "it does not change every second");
-    assert!(sentences[0].contains("in its queue since"), "nobody saw it acquire: {}", sentences[0]);
+    let sentences = [100, 101].map(|seconds| {
+        expect(&now.tick(Timestamp(now.at.0 + seconds * 1_000)).unwrap(), "held_long").sentence
+    });
+    assert_eq!(sentences[0], sentences[1], "the sentence does not change every second");
+    assert!(
+        sentences[0].contains("in its queue since"),
+        "the console did not see it acquire: {}",
+        sentences[0]
+    );
 }
 
 #[test]
-fn a_contender_that_waits_beyond_the_threshold_is_told_and_a_candidate_is_not() {
-    let mut built = Built::default();
-    turn_over(&mut built, "/l", 10);
-    built.kazoo("/l", &[1, 2]);
-    for place in 0..2 {
-        built.own(&format!("/e/n_{place:010}"), 3 + place);
+fn long_waiter_is_reported_but_no_candidate() {
+    let mut zk = TestTree::default();
+    add_past_contenders(&mut zk, "/l", 10);
+    zk.kazoo("/l", &[1, 2]);
+    for number in 0..2 {
+        zk.ephemeral(&format!("/e/n_{number:010}"), 3 + number);
     }
-    let now = built.revision();
-    assert_eq!(one(&now.tick(Timestamp(now.at.0 + 5_000)).unwrap(), "waiting_long"), None);
+    let now = zk.revision();
+    assert_eq!(find(&now.tick(Timestamp(now.at.0 + 5_000)).unwrap(), "waiting_long"), None);
     let later = now.tick(Timestamp(now.at.0 + 40_000)).unwrap();
-    let finding = told(&later, "waiting_long");
-    assert_eq!((finding.severity, &finding.about), (Severity::Warn, &About::Lock(at("/l"))));
+    let finding = expect(&later, "waiting_long");
+    assert_eq!((finding.severity, &finding.about), (Severity::Warn, &FindingSubject::Lock(at("/l"))));
     assert!(finding.sentence.contains("0x0000000000000002"));
-    assert_eq!(project::lock(&later, &at("/l"), 1).unwrap().findings, [finding]);
+    assert_eq!(views::lock(&later, &at("/l"), 1).unwrap().findings, [finding]);
 }
 
 #[test]
-fn a_place_that_kazoo_left_behind_is_told_from_two_locks_of_one_session() {
-    let mut built = Built::default();
-    built.kazoo("/two", &[1, 1]);
-    assert_eq!(told(&built.revision(), "self_wait").severity, Severity::Warn);
-    assert_eq!(one(&built.revision(), "leaked_contender"), None);
-    let mut built = Built::default();
-    built.own(&format!("/leak/{}__lock__0000000000", hex(5)), 1);
-    built.own(&format!("/leak/{}__lock__0000000001", hex(5)), 1);
-    assert_eq!(told(&built.revision(), "leaked_contender").severity, Severity::Critical);
-    assert_eq!(one(&built.revision(), "self_wait"), None);
-    let mut built = Built::default();
-    built.own(&format!("/wait/{}__lock__0000000000", hex(1)), 1);
-    built.own(&format!("/wait/{}__lock__0000000001", hex(5)), 2);
-    built.own(&format!("/wait/{}__lock__0000000002", hex(5)), 2);
-    assert_eq!(told(&built.revision(), "leaked_contender").severity, Severity::Warn);
-    built.delete(&format!("/wait/{}__lock__0000000002", hex(5)));
-    built.own(&format!("/wait/{}__lock__0000000003", hex(6)), 2);
-    assert_eq!(all(&built.revision()), [], "two threads wait");
+fn leaked_kazoo_contender_is_reported() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/two", &[1, 1]);
+    assert_eq!(expect(&zk.revision(), "self_wait").severity, Severity::Warn);
+    assert_eq!(find(&zk.revision(), "leaked_contender"), None);
+    let mut zk = TestTree::default();
+    zk.ephemeral(&format!("/leak/{}__lock__0000000000", hex(5)), 1);
+    zk.ephemeral(&format!("/leak/{}__lock__0000000001", hex(5)), 1);
+    assert_eq!(expect(&zk.revision(), "leaked_contender").severity, Severity::Critical);
+    assert_eq!(find(&zk.revision(), "self_wait"), None);
+    let mut zk = TestTree::default();
+    zk.ephemeral(&format!("/wait/{}__lock__0000000000", hex(1)), 1);
+    zk.ephemeral(&format!("/wait/{}__lock__0000000001", hex(5)), 2);
+    zk.ephemeral(&format!("/wait/{}__lock__0000000002", hex(5)), 2);
+    assert_eq!(expect(&zk.revision(), "leaked_contender").severity, Severity::Warn);
+    zk.delete(&format!("/wait/{}__lock__0000000002", hex(5)));
+    zk.ephemeral(&format!("/wait/{}__lock__0000000003", hex(6)), 2);
+    assert_eq!(findings(&zk.revision()), [], "two threads wait");
 }
 
 #[test]
-fn a_leader_that_leads_for_long_is_no_alarm_though_its_layout_serves_a_mutex_too() {
-    let mut built = Built::default();
-    for place in 0..2 {
-        built.own(
-            &format!("/accumulo/i/managers/lock/zlock#{}#{place:010}", guid(place)),
-            i64::from(place) + 1,
+fn long_leadership_is_not_critical() {
+    let mut zk = TestTree::default();
+    for number in 0..2 {
+        zk.ephemeral(
+            &format!("/accumulo/i/managers/lock/zlock#{}#{number:010}", guid(number)),
+            i64::from(number) + 1,
         );
     }
-    assert_eq!(all(&built.revision().tick(Timestamp(built.now().0 + 700_000)).unwrap()), []);
-    for contend in [Built::kazoo, Built::curator] {
-        let mut built = Built::default();
-        contend(&mut built, "/l", &[1, 2]);
-        let told = all(&built.revision().tick(Timestamp(built.now().0 + 700_000)).unwrap());
-        assert_eq!(told.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warn; 2]);
+    assert_eq!(findings(&zk.revision().tick(Timestamp(zk.now().0 + 700_000)).unwrap()), []);
+    for contend in [TestTree::kazoo, TestTree::curator] {
+        let mut zk = TestTree::default();
+        contend(&mut zk, "/l", &[1, 2]);
+        let found = findings(&zk.revision().tick(Timestamp(zk.now().0 + 700_000)).unwrap());
+        assert_eq!(found.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warn; 2]);
         assert!(
-            told.iter().all(|finding| finding.sentence.ends_with("This is normal for a leader election."))
+            found.iter().all(|finding| finding.sentence.ends_with("This is normal for a leader election."))
         );
     }
-    // A name that says lock is enough: the election remark would be wrong.
+    // The name shows that it is a lock.
     for path in ["/app/locks/billing", "/app/billing-lock"] {
-        let mut built = Built::default();
-        built.kazoo(path, &[1, 2]);
-        let told = all(&built.revision().tick(Timestamp(built.now().0 + 700_000)).unwrap());
-        assert_eq!(told.iter().map(|finding| finding.severity).max(), Some(Severity::Critical));
-        assert!(told.iter().all(|finding| !finding.sentence.contains("election")), "{told:?}");
+        let mut zk = TestTree::default();
+        zk.kazoo(path, &[1, 2]);
+        let found = findings(&zk.revision().tick(Timestamp(zk.now().0 + 700_000)).unwrap());
+        assert_eq!(found.iter().map(|finding| finding.severity).max(), Some(Severity::Critical));
+        assert!(found.iter().all(|finding| !finding.sentence.contains("election")), "{found:?}");
     }
-    // Where contenders come and go it is a lock; where they did so long ago it says nothing.
-    let mut built = Built::default();
-    turn_over(&mut built, "/l", 10);
-    built.kazoo("/l", &[1, 2]);
+    // A lock changes hands often. Contenders that left long ago show nothing.
+    let mut zk = TestTree::default();
+    add_past_contenders(&mut zk, "/l", 10);
+    zk.kazoo("/l", &[1, 2]);
     let after = |seconds: i64| {
-        told(&built.revision().tick(Timestamp(built.now().0 + seconds * 1_000)).unwrap(), "held_long")
+        expect(&zk.revision().tick(Timestamp(zk.now().0 + seconds * 1_000)).unwrap(), "held_long")
     };
     assert_eq!((after(700).severity, after(40_000).severity), (Severity::Critical, Severity::Warn));
     assert!(after(700).sentence.ends_with("Other clients are waiting."));
 }
 
 #[test]
-fn a_holder_without_a_connection_is_told_with_when_it_ends() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2]);
-    let now = built.revision();
+fn disconnected_holder_is_reported_with_its_end() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2]);
+    let now = zk.revision();
     let with = |connected| {
-        let told = Peer { connected, expires: Some(Timestamp(0)), ..Peer::default() };
-        one(&now.with_roster(Arc::new(peer(1, told)), now.at), "holder_disconnected")
+        let client = ClientInfo { connected, expires: Some(Timestamp(0)), ..ClientInfo::default() };
+        find(&now.with_session_report(Arc::new(client_report(1, client)), now.at), "holder_disconnected")
     };
     assert_eq!((with(None), with(Some(true))), (None, None));
     let finding = with(Some(false)).unwrap();
@@ -188,59 +197,65 @@ fn a_holder_without_a_connection_is_told_with_when_it_ends() {
 
 #[test]
 fn old_persistent_lease_is_possibly_abandoned() {
-    let mut built = Built::default();
-    built.create("/s", 0, b"2");
-    built.dir("/s-__lock__");
+    let mut zk = TestTree::default();
+    zk.create("/s", 0, b"2");
+    zk.dir("/s-__lock__");
     for minion in ["m0", "m1"] {
         let lease = format!("/s/{}", hex(minion.as_bytes()[1].into()));
-        built.create(&lease, 0, minion.as_bytes());
-        built.pass(290);
+        zk.create(&lease, 0, minion.as_bytes());
+        zk.advance(290);
     }
-    let revision = built.revision();
-    assert_eq!(one(&revision, "possibly_abandoned"), None);
-    // Time alone makes it old: nothing changes, and nobody waits.
-    let later = revision.tick(Timestamp(built.now().0 + 60_000)).unwrap();
-    let finding = told(&later, "possibly_abandoned");
-    let lease = project::lock(&later, &at("/s"), 9).unwrap().holders.remove(0);
+    let revision = zk.revision();
+    assert_eq!(find(&revision, "possibly_abandoned"), None);
+    // Only the time changes, and nobody waits.
+    let later = revision.tick(Timestamp(zk.now().0 + 60_000)).unwrap();
+    let finding = expect(&later, "possibly_abandoned");
+    let lease = views::lock(&later, &at("/s"), 9).unwrap().holders.remove(0);
     assert_eq!((finding.severity, &finding.members), (Severity::Info, &vec![lease.path.clone()]));
     assert!(
         finding.sentence.starts_with(&format!("m0 has held a persistent lease since {:#}", lease.created))
     );
 
-    built.pass(600);
-    built.kazoo("/s-__lock__", &[7]);
+    zk.advance(600);
+    zk.kazoo("/s-__lock__", &[7]);
     let abandoned: Vec<_> =
-        all(&built.revision()).into_iter().filter(|finding| finding.code == "possibly_abandoned").collect();
+        findings(&zk.revision()).into_iter().filter(|finding| finding.code == "possibly_abandoned").collect();
     assert_eq!(abandoned.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warn; 2]);
     let target = Target { path: lease.path, czxid: lease.czxid, version: lease.version, session: None };
-    let plan = plan(&built.revision(), "c", &Action::Release(target)).unwrap();
+    let plan = plan(&zk.revision(), "c", &Action::Release(target)).unwrap();
     assert!(plan.effects.iter().any(|effect| effect.code == "next_holder"), "{:?}", plan.effects);
     assert!(plan.warnings.iter().any(|warning| warning.code == "persistent_holder"), "{:?}", plan.warnings);
     assert_eq!(plan.confirm.expected, "s");
 }
 
 #[test]
-fn directories_that_nobody_wants_any_more_are_told_once_with_their_number() {
-    let mut built = Built::default();
+fn left_over_directories_are_counted_in_one_finding() {
+    let mut zk = TestTree::default();
     for lock in 0..60 {
-        built.kazoo(&format!("/locks/{lock:03}"), &[1]);
+        zk.kazoo(&format!("/locks/{lock:03}"), &[1]);
     }
     for lock in 0..55 {
-        let name = child(&built, &format!("/locks/{lock:03}"), 0);
-        built.delete(&name);
+        let name = nth_child(&zk, &format!("/locks/{lock:03}"), 0);
+        zk.delete(&name);
     }
-    built.kazoo("/locks/100", &[1, 2]);
-    assert_eq!(one(&built.revision(), "left_over_directories"), None, "they are not old");
-    built.pass(2 * 86_400);
-    let now = built.revision();
-    let finding = told(&now, "left_over_directories");
-    assert_eq!((finding.severity, &finding.about), (Severity::Info, &About::Directory(at("/locks"))));
-    assert!(finding.sentence.starts_with("55 directories here"), "{}", finding.sentence);
+    zk.kazoo("/locks/100", &[1, 2]);
+    assert_eq!(find(&zk.revision(), "left_over_directories"), None, "they are too new");
+    zk.advance(2 * 86_400);
+    let now = zk.revision();
+    let finding = expect(&now, "left_over_directories");
+    assert_eq!(
+        (finding.severity, &finding.about),
+        (Severity::Info, &FindingSubject::Directory(at("/locks")))
+    );
+    assert!(finding.sentence.contains("55 empty directories"), "{}", finding.sentence);
     for lock in 0..60 {
-        built.dir(&format!("/plain/{lock:03}"));
+        zk.dir(&format!("/plain/{lock:03}"));
     }
-    built.pass(2 * 86_400);
-    assert!(one(&built.revision(), "left_over_directories").is_some(), "and plain directories are not");
+    zk.advance(2 * 86_400);
+    assert!(
+        find(&zk.revision(), "left_over_directories").is_some(),
+        "directories that never had children are ignored"
+    );
 }
 
 fn frame(text: &str) -> Vec<u8> {
@@ -250,218 +265,226 @@ fn frame(text: &str) -> Vec<u8> {
     data
 }
 
-fn put(built: &mut Built, number: u32, text: &str) {
-    built.create(&format!("/q/queue-{number:010}"), 0, &frame(text));
+fn put(zk: &mut TestTree, number: u32, text: &str) {
+    zk.create(&format!("/q/queue-{number:010}"), 0, &frame(text));
 }
 
 #[test]
-fn a_queue_from_which_nothing_leaves_has_no_consumer() {
-    let mut built = Built::default();
-    (0..3).for_each(|number| put(&mut built, number, "job"));
-    let still = later(built.revision(), 290);
-    assert_eq!(one(&still, "no_consumer"), None);
-    let still = later(still, 15);
-    let finding = told(&still, "no_consumer");
+fn stalled_queue_has_no_consumer() {
+    let mut zk = TestTree::default();
+    (0..3).for_each(|number| put(&mut zk, number, "job"));
+    let now = after_seconds(zk.revision(), 290);
+    assert_eq!(find(&now, "no_consumer"), None);
+    let now = after_seconds(now, 15);
+    let finding = expect(&now, "no_consumer");
     assert!(finding.sentence.contains("queue-0000000000"));
-    assert_eq!(told(&later(still, 1), "no_consumer"), finding, "it does not change every second");
+    assert_eq!(
+        expect(&after_seconds(now, 1), "no_consumer"),
+        finding,
+        "the sentence does not change every second"
+    );
 
-    let mut moving = later(built.revision(), 290);
-    built.delete("/q/queue-0000000000");
-    moving = moving.next(built.tree.clone(), moving.info.clone(), moving.at);
-    assert_eq!(one(&later(moving, 60), "no_consumer"), None, "one was taken a minute ago");
+    let mut moving = after_seconds(zk.revision(), 290);
+    zk.delete("/q/queue-0000000000");
+    moving = moving.next(zk.tree.clone(), moving.info.clone(), moving.at);
+    assert_eq!(find(&after_seconds(moving, 60), "no_consumer"), None, "an item left a minute ago");
 }
 
 #[test]
-fn an_item_that_stays_first_while_others_leave_is_stuck() {
-    let mut built = Built::default();
-    (0..3).for_each(|number| put(&mut built, number, "job"));
-    let mut now = later(built.revision(), 200);
-    assert_eq!(one(&later(now, 200), "stuck_head"), None, "the others stay too");
-    now = later(built.revision(), 200);
-    built.delete("/q/queue-0000000001");
-    now = now.next(built.tree.clone(), now.info.clone(), now.at);
-    let now = later(now, 110);
-    assert!(told(&now, "stuck_head").sentence.starts_with("queue-0000000000 is first"));
+fn first_item_that_stays_is_stuck() {
+    let mut zk = TestTree::default();
+    (0..3).for_each(|number| put(&mut zk, number, "job"));
+    let mut now = after_seconds(zk.revision(), 200);
+    assert_eq!(find(&after_seconds(now, 200), "stuck_head"), None, "the other items stay too");
+    now = after_seconds(zk.revision(), 200);
+    zk.delete("/q/queue-0000000001");
+    now = now.next(zk.tree.clone(), now.info.clone(), now.at);
+    let now = after_seconds(now, 110);
+    assert!(expect(&now, "stuck_head").sentence.starts_with("queue-0000000000 has been the first item"));
 }
 
 #[test]
-fn an_item_that_is_first_because_it_is_worked_on_is_not_stuck() {
-    let mut built = Built::default();
-    (0..3).for_each(|number| built.create(&format!("/q/entries/entry-100-{number:010}"), 0, b"x"));
-    built.own("/q/taken/entry-100-0000000000", 7);
-    let now = later(built.revision(), 100);
-    built.delete("/q/entries/entry-100-0000000001");
-    let now = later(now.next(built.tree.clone(), now.info.clone(), now.at), 310);
-    assert_eq!(one(&now, "stuck_head"), None);
-    built.delete("/q/taken/entry-100-0000000000");
-    let now = now.next(built.tree.clone(), now.info.clone(), now.at);
-    assert!(one(&now, "stuck_head").is_some(), "its consumer has gone and it is first still");
+fn taken_first_item_is_not_stuck() {
+    let mut zk = TestTree::default();
+    (0..3).for_each(|number| zk.create(&format!("/q/entries/entry-100-{number:010}"), 0, b"x"));
+    zk.ephemeral("/q/taken/entry-100-0000000000", 7);
+    let now = after_seconds(zk.revision(), 100);
+    zk.delete("/q/entries/entry-100-0000000001");
+    let now = after_seconds(now.next(zk.tree.clone(), now.info.clone(), now.at), 310);
+    assert_eq!(find(&now, "stuck_head"), None);
+    zk.delete("/q/taken/entry-100-0000000000");
+    let now = now.next(zk.tree.clone(), now.info.clone(), now.at);
+    assert!(find(&now, "stuck_head").is_some(), "its consumer is gone, and it is still the first");
 }
 
 #[test]
-fn what_waits_in_clickhouse_is_told_with_what_clickhouse_is_to_be_asked() {
-    let mut built = Built::default();
-    built.create("/clickhouse/task_queue/ddl/query-0000000000", 0, b"version: 1\nquery: x");
-    built.dir("/clickhouse/task_queue/ddl/query-0000000000/finished/host1");
-    assert_eq!(all(&later(built.revision(), 400)), [], "it is done, and cleared later");
-    let mut built = Built::default();
+fn stalled_clickhouse_queue_has_advice() {
+    let mut zk = TestTree::default();
+    zk.create("/clickhouse/task_queue/ddl/query-0000000000", 0, b"version: 1\nquery: x");
+    zk.dir("/clickhouse/task_queue/ddl/query-0000000000/finished/host1");
+    assert_eq!(findings(&after_seconds(zk.revision(), 400)), [], "the query is finished");
+    let mut zk = TestTree::default();
     for number in 0..3 {
-        built.create(&format!("/t/replicas/r/queue/queue-{number:010}"), 0, b"format version: 4\nmerge");
+        zk.create(&format!("/t/replicas/r/queue/queue-{number:010}"), 0, b"format version: 4\nmerge");
     }
-    let now = later(built.revision(), 100);
-    built.delete("/t/replicas/r/queue/queue-0000000001");
-    let now = later(now.next(built.tree.clone(), now.info.clone(), now.at), 350);
+    let now = after_seconds(zk.revision(), 100);
+    zk.delete("/t/replicas/r/queue/queue-0000000001");
+    let now = after_seconds(now.next(zk.tree.clone(), now.info.clone(), now.at), 350);
     for code in ["no_consumer", "stuck_head"] {
-        let finding = told(&now, code);
+        let finding = expect(&now, code);
         assert_eq!(finding.severity, Severity::Info);
         assert!(finding.sentence.contains("Use SYSTEM SYNC REPLICA"), "{}", finding.sentence);
         assert!(
-            !finding.sentence.contains("Start a consumer") && !finding.sentence.contains("put it at the end")
+            !finding.sentence.contains("Start a consumer")
+                && !finding.sentence.contains("move it to the end")
         );
     }
 }
 
 #[test]
-fn a_mark_without_its_item_is_told_when_it_stays() {
-    let mut built = Built::default();
-    (0..2).for_each(|number| put(&mut built, number, "job"));
-    built.own("/q-locks/queue-0000000000", 7);
-    let now = built.revision();
-    let queue = project::queue(&now, &at("/q")).unwrap();
+fn orphaned_mark_is_reported_when_it_stays() {
+    let mut zk = TestTree::default();
+    (0..2).for_each(|number| put(&mut zk, number, "job"));
+    zk.ephemeral("/q-locks/queue-0000000000", 7);
+    let now = zk.revision();
+    let queue = views::queue(&now, &at("/q")).unwrap();
     assert_eq!((queue.in_flight, queue.consumers), (Some(1), Some(1)));
     // Curator's consumer deletes the item, and then its mark.
-    built.delete("/q/queue-0000000000");
-    let gone = now.next(built.tree.clone(), now.info.clone(), now.at);
-    assert_eq!(one(&later(now, 9), "taken_orphan"), None);
-    assert_eq!((one(&gone, "taken_orphan"), one(&later(gone, 4), "taken_orphan")), (None, None));
-    let gone = built.revision();
-    let gone = later(gone, 5);
-    assert_eq!(told(&gone, "taken_orphan").members, [at("/q-locks/queue-0000000000")]);
-    built.delete("/q-locks/queue-0000000000");
-    built.own("/q-locks/queue-0000000000", 8);
-    let another = gone.next(built.tree.clone(), gone.info.clone(), gone.at);
-    assert_eq!(one(&another, "taken_orphan"), None, "it is another mark");
-    // An empty directory of such a name may be the mutex of somebody else.
-    built.delete("/q-locks/queue-0000000000");
-    let queue = project::queue(&built.revision(), &at("/q")).unwrap();
+    zk.delete("/q/queue-0000000000");
+    let deleted = now.next(zk.tree.clone(), now.info.clone(), now.at);
+    assert_eq!(find(&after_seconds(now, 9), "taken_orphan"), None);
+    assert_eq!(
+        (find(&deleted, "taken_orphan"), find(&after_seconds(deleted, 4), "taken_orphan")),
+        (None, None)
+    );
+    let later = after_seconds(zk.revision(), 5);
+    assert_eq!(expect(&later, "taken_orphan").members, [at("/q-locks/queue-0000000000")]);
+    zk.delete("/q-locks/queue-0000000000");
+    zk.ephemeral("/q-locks/queue-0000000000", 8);
+    let marked_again = later.next(zk.tree.clone(), later.info.clone(), later.at);
+    assert_eq!(find(&marked_again, "taken_orphan"), None, "it is a new mark");
+    // An empty directory with such a name may be an unrelated mutex.
+    zk.delete("/q-locks/queue-0000000000");
+    let queue = views::queue(&zk.revision(), &at("/q")).unwrap();
     assert_eq!((queue.in_flight, queue.consumers), (None, None));
 }
 
 #[test]
-fn hive_s_locks_are_persistent_by_right() {
-    let mut built = Built::default();
+fn persistent_hive_lock_is_not_reported() {
+    let mut zk = TestTree::default();
     let data = b"hive_1:1795473142000:IMPLICIT:select 1:10.0.0.5";
-    built.create("/hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000000", 0, data);
-    assert_eq!(
-        project::lock(&built.revision(), &at("/hive_zookeeper_namespace/db/t"), 9).unwrap().held_by,
-        1
-    );
-    assert_eq!(all(&built.revision()), []);
+    zk.create("/hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000000", 0, data);
+    assert_eq!(views::lock(&zk.revision(), &at("/hive_zookeeper_namespace/db/t"), 9).unwrap().held_by, 1);
+    assert_eq!(findings(&zk.revision()), []);
 }
 
 #[test]
-fn an_item_that_is_taken_by_a_session_without_a_connection_is_told() {
-    let mut built = Built::default();
-    built.create("/q/entries/entry-100-0000000000", 0, b"job");
-    built.own("/q/taken/entry-100-0000000000", 7);
-    let now = built.revision();
+fn item_of_disconnected_consumer_is_reported() {
+    let mut zk = TestTree::default();
+    zk.create("/q/entries/entry-100-0000000000", 0, b"job");
+    zk.ephemeral("/q/taken/entry-100-0000000000", 7);
+    let now = zk.revision();
     let with = |connected, last: &str, seconds: i64| {
-        let told = Peer { connected, last_operation: Some(last.to_owned()), ..Peer::default() };
+        let client = ClientInfo { connected, last_operation: Some(last.to_owned()), ..ClientInfo::default() };
         let time = Timestamp(now.at.0 + seconds * 1_000);
-        all(&now.with_roster(Arc::new(peer(7, told)), time)).pop()
+        findings(&now.with_session_report(Arc::new(client_report(7, client)), time)).pop()
     };
     assert_eq!(with(Some(true), "PING", 10), None);
     assert!(with(Some(true), "PING", 400).unwrap().sentence.contains("nothing but pings"));
-    let gone = [10, 400].map(|seconds| with(Some(false), "PING", seconds).unwrap());
-    assert!(gone.iter().all(|finding| finding.sentence.contains("no connection")));
-    assert_eq!(gone.map(|finding| finding.code), ["taken_idle", "taken_long"]);
+    let disconnected = [10, 400].map(|seconds| with(Some(false), "PING", seconds).unwrap());
+    assert!(disconnected.iter().all(|finding| finding.sentence.contains("no connection")));
+    assert_eq!(disconnected.map(|finding| finding.code), ["taken_idle", "taken_long"]);
 }
 
 #[test]
-fn a_name_that_grows_is_told() {
-    let mut built = Built::default();
-    put(&mut built, 0, "job");
-    assert_eq!(all(&built.revision()), []);
-    built.create("/q/queue-00000000010000000002", 0, &frame("job"));
-    let finding = told(&built.revision(), "growing_name");
+fn growing_item_name_is_reported() {
+    let mut zk = TestTree::default();
+    put(&mut zk, 0, "job");
+    assert_eq!(findings(&zk.revision()), []);
+    zk.create("/q/queue-00000000010000000002", 0, &frame("job"));
+    let finding = expect(&zk.revision(), "growing_name");
     assert!(finding.sentence.contains("CURATOR-56"));
-    assert_eq!(one(&built.revision(), "foreign_child"), None, "it is told once");
-    built.delete("/q/queue-0000000000");
-    assert_eq!(told(&built.revision(), "growing_name"), finding, "though no other item is left");
-    assert_eq!(project::queue(&built.revision(), &at("/q")).unwrap().depth, 0);
+    assert_eq!(find(&zk.revision(), "foreign_child"), None, "it is reported once");
+    zk.delete("/q/queue-0000000000");
+    assert_eq!(expect(&zk.revision(), "growing_name"), finding, "even if no other item is left");
+    assert_eq!(views::queue(&zk.revision(), &at("/q")).unwrap().depth, 0);
 }
 
 #[test]
-fn a_semaphore_that_gives_no_lease_again_is_wedged() {
+fn semaphore_with_stalled_lease_is_wedged() {
     let recorded = Recorded::tree("curator-5.7-semaphore-wedged");
-    let now = later(recorded.revision, 115);
-    assert_eq!(one(&now, "wedged_semaphore"), None, "it may be about to");
-    let now = later(now, 10);
-    assert_eq!(told(&now, "wedged_semaphore").severity, Severity::Critical);
+    let now = after_seconds(recorded.revision, 115);
+    assert_eq!(find(&now, "wedged_semaphore"), None, "it may still be granted");
+    let now = after_seconds(now, 10);
+    assert_eq!(expect(&now, "wedged_semaphore").severity, Severity::Critical);
     for file in ["curator-5.7-semaphore", "curator-5.7-semaphore-mutex", "curator-5.7-semaphore-sharedcount"]
     {
-        assert_eq!(one(&later(Recorded::tree(file).revision, 130), "wedged_semaphore"), None, "{file}");
+        assert_eq!(
+            find(&after_seconds(Recorded::tree(file).revision, 130), "wedged_semaphore"),
+            None,
+            "{file}"
+        );
     }
 }
 
 #[test]
-fn a_semaphore_that_works_is_not_wedged_however_long_its_leases_are_held() {
-    let mut built = Built::default();
-    built.own(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)), 1);
-    built.own(&format!("/s/leases/_c_{}-lease-0000000001", guid(2)), 2);
-    built.own(&format!("/s/locks/_c_{}-lock-0000000000", guid(3)), 3);
-    built.own(&format!("/s/leases/_c_{}-lease-0000000002", guid(4)), 3);
-    let now = later(built.revision(), 200);
-    assert_eq!(one(&now, "wedged_semaphore"), None);
-    // One gives its lease back, and the one that waits goes on.
-    built.delete(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)));
-    let given = now.next(built.tree.clone(), now.info.clone(), now.at);
-    built.delete(&format!("/s/locks/_c_{}-lock-0000000000", guid(3)));
-    let granted = given.next(built.tree.clone(), given.info.clone(), given.at);
-    assert!(granted.tick(Timestamp(granted.at.0 + 200_000)).is_none_or(|later| all(&later).is_empty()));
+fn working_semaphore_is_not_wedged() {
+    let mut zk = TestTree::default();
+    zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)), 1);
+    zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000001", guid(2)), 2);
+    zk.ephemeral(&format!("/s/locks/_c_{}-lock-0000000000", guid(3)), 3);
+    zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000002", guid(4)), 3);
+    let now = after_seconds(zk.revision(), 200);
+    assert_eq!(find(&now, "wedged_semaphore"), None);
+    // A lease is returned, and the waiter gets it.
+    zk.delete(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)));
+    let returned = now.next(zk.tree.clone(), now.info.clone(), now.at);
+    zk.delete(&format!("/s/locks/_c_{}-lock-0000000000", guid(3)));
+    let granted = returned.next(zk.tree.clone(), returned.info.clone(), returned.at);
+    assert!(granted.tick(Timestamp(granted.at.0 + 200_000)).is_none_or(|later| findings(&later).is_empty()));
 }
 
 #[test]
-fn the_counts_tell_of_all_findings_whatever_the_filter() {
-    let mut built = Built::default();
-    built.kazoo("/a", &[1, 1]);
-    built.kazoo("/b", &[2, 2]);
-    let list = project::findings(&built.revision(), Some("none"), 9);
+fn counts_include_findings_of_all_codes() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/a", &[1, 1]);
+    zk.kazoo("/b", &[2, 2]);
+    let list = views::findings(&zk.revision(), Some("none"), 9);
     assert_eq!((list.total, list.rows.len(), list.counts[0].count), (0, 0, 2));
-    let overview = project::overview(&built.revision());
+    let overview = views::overview(&zk.revision());
     assert_eq!((overview.findings.len(), overview.finding_counts), (2, list.counts));
 }
 
 #[test]
-fn numbers_near_their_end_are_told_of_what_the_directory_is() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1]);
-    built.dir("/plain");
+fn sequence_end_is_reported_for_lock_or_queue() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1]);
+    zk.dir("/plain");
     for path in ["/l", "/plain"] {
-        let mut record = built.tree.get(&at(path)).unwrap().record().clone();
+        let mut record = zk.tree.get(&at(path)).unwrap().record().clone();
         record.stat.cversion = 2_100_000_000;
         record.stat.num_children = 2_100_000_000;
-        built.tree.put(&at(path), record);
+        zk.tree.put(&at(path), record);
     }
-    let abouts: Vec<About> = all(&built.revision()).into_iter().map(|finding| finding.about).collect();
-    assert_eq!(abouts, [About::Lock(at("/l")), About::Directory(at("/plain"))]);
+    let abouts: Vec<FindingSubject> =
+        findings(&zk.revision()).into_iter().map(|finding| finding.about).collect();
+    assert_eq!(abouts, [FindingSubject::Lock(at("/l")), FindingSubject::Directory(at("/plain"))]);
 }
 
 #[test]
-fn a_queue_that_grows_beyond_what_clients_can_list_is_told_with_when() {
-    let mut built = Built::default();
-    let put = |built: &mut Built, number: u32| built.create(&format!("/q/entry-100-{number:010}"), 0, b"job");
-    (0..130_000).for_each(|number| put(&mut built, number));
-    let mut now = built.revision();
-    let still = later(now, 2);
-    assert!(!told(&still, "list_size").sentence.contains("At the rate"), "it does not grow");
-    now = still;
+fn growing_queue_is_reported_with_time_until_full() {
+    let mut zk = TestTree::default();
+    let put = |zk: &mut TestTree, number: u32| zk.create(&format!("/q/entry-100-{number:010}"), 0, b"job");
+    (0..130_000).for_each(|number| put(&mut zk, number));
+    let mut now = zk.revision();
+    now = after_seconds(now, 2);
+    assert!(!expect(&now, "list_size").sentence.contains("At the current rate"), "the queue does not grow");
     for second in 0..3 {
-        (0..20).for_each(|more| put(&mut built, 130_000 + second * 20 + more));
+        (0..20).for_each(|more| put(&mut zk, 130_000 + second * 20 + more));
         let time = Timestamp(now.at.0 + 1_000);
-        now = now.next(built.tree.clone(), now.info.clone(), time).tick(time).unwrap();
+        now = now.next(zk.tree.clone(), now.info.clone(), time).tick(time).unwrap();
     }
-    let finding = told(&now, "list_size");
-    assert_eq!((finding.severity, finding.about), (Severity::Warn, About::Queue(at("/q"))));
-    assert!(finding.sentence.ends_with("that is reached within an hour."), "{}", finding.sentence);
+    let finding = expect(&now, "list_size");
+    assert_eq!((finding.severity, finding.about), (Severity::Warn, FindingSubject::Queue(at("/q"))));
+    assert!(finding.sentence.ends_with("the limit is reached within an hour."), "{}", finding.sentence);
 }

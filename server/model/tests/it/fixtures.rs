@@ -1,7 +1,7 @@
-//! Every recorded tree is a test by itself: what the clients said of themselves against what is recognised.
+//! Recorded trees: the recognised locks and queues match what the clients reported.
 
 use crate::recorded::Recorded;
-use zooscope_model::project;
+use zooscope_model::views;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{Confidence, Item, Lock, LockKind, Member, MemberState, Queue, QueueKind, ZnodePath};
@@ -9,29 +9,29 @@ use zooscope_protocol::{Confidence, Item, Lock, LockKind, Member, MemberState, Q
 /// All locks with all their members, by path.
 fn locks(recorded: &Recorded) -> Vec<Lock> {
     let revision = &recorded.revision;
-    let paths = project::lock_paths(revision, "", LockSort::Path);
-    paths.iter().map(|path| project::lock(revision, path, usize::MAX).unwrap()).collect()
+    let paths = views::lock_paths(revision, "", LockSort::Path);
+    paths.iter().map(|path| views::lock(revision, path, usize::MAX).unwrap()).collect()
 }
 
 fn queues(recorded: &Recorded) -> Vec<Queue> {
     let revision = &recorded.revision;
-    let paths = project::queue_paths(revision, "", QueueSort::Path);
-    paths.iter().map(|path| project::queue(revision, path).unwrap()).collect()
+    let paths = views::queue_paths(revision, "", QueueSort::Path);
+    paths.iter().map(|path| views::queue(revision, path).unwrap()).collect()
 }
 
 fn items(recorded: &Recorded, queue: &Queue) -> Vec<Item> {
-    project::items(&recorded.revision, &queue.path, 0, usize::MAX).unwrap()
+    views::items(&recorded.revision, &queue.path, 0, usize::MAX).unwrap()
 }
 
 fn paths<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<&'a ZnodePath> {
     members.into_iter().map(|member| &member.path).collect()
 }
 
-/// Locks of one kind and recipe whose holders and waiters are those that the clients reported, in their order.
-fn is_lock(name: &str, kind: LockKind, recipe: &str) -> Recorded {
+/// Checks that all locks have this kind and recipe, and the holders and waiters that the clients reported.
+fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Recorded {
     let recorded = Recorded::tree(name);
     let locks = locks(&recorded);
-    assert_eq!(queues(&recorded), [], "no queue is here");
+    assert_eq!(queues(&recorded), [], "there is no queue");
     for lock in &locks {
         assert_eq!(lock.kind, kind, "{}", lock.path);
         assert!(lock.recipe.0.iter().any(|name| name == recipe), "{}: {}", lock.path, lock.recipe);
@@ -43,7 +43,7 @@ fn is_lock(name: &str, kind: LockKind, recipe: &str) -> Recorded {
         assert!(lock.holders.iter().all(|holder| holder.waits_for.is_none()));
         assert!(lock.waiters.iter().all(|waiter| waiter.waits_for.is_some()));
         let first = lock.holders.first().map(|holder| holder.created);
-        assert_eq!((lock.held_since, lock.held_seen), (first, false), "nobody was seen to acquire");
+        assert_eq!((lock.held_since, lock.held_seen), (first, false), "the console saw nobody acquire");
     }
     let held = paths(locks.iter().flat_map(|lock| &lock.holders));
     let waiting = paths(locks.iter().flat_map(|lock| &lock.waiters));
@@ -52,10 +52,10 @@ fn is_lock(name: &str, kind: LockKind, recipe: &str) -> Recorded {
     recorded
 }
 
-/// One queue of a kind and recipe with the depth and the order that the clients reported.
-fn is_queue(name: &str, kind: QueueKind, recipe: &str) -> (Recorded, Queue) {
+/// Checks that the only queue has this kind and recipe, and the depth and order that the clients reported.
+fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Recorded, Queue) {
     let recorded = Recorded::tree(name);
-    assert_eq!(locks(&recorded), [], "no lock is here");
+    assert_eq!(locks(&recorded), [], "there is no lock");
     let [queue] = queues(&recorded).try_into().unwrap();
     assert_eq!(queue.kind, kind);
     assert!(queue.recipe.0.iter().any(|name| name == recipe), "{}", queue.recipe);
@@ -66,13 +66,13 @@ fn is_queue(name: &str, kind: QueueKind, recipe: &str) -> (Recorded, Queue) {
     if !recorded.expected["order"].is_null() {
         recorded.expects_in_order("order", &items.iter().map(|item| &item.path).collect::<Vec<_>>());
     }
-    let after_first = project::items_after(&recorded.revision, &queue.path, Some(&items[0].name), 9).unwrap();
+    let after_first = views::items_after(&recorded.revision, &queue.path, Some(&items[0].name), 9).unwrap();
     assert_eq!(after_first, items[1..]);
     (recorded, queue)
 }
 
-/// Nothing that a person could act on is recognised.
-fn is_neither(recorded: &Recorded) {
+/// Checks that neither locks nor queues are recognised.
+fn check_nothing_found(recorded: &Recorded) {
     assert_eq!(locks(recorded), []);
     assert_eq!(queues(recorded), []);
 }
@@ -81,20 +81,20 @@ macro_rules! locks_of {
     ($($test:ident: $file:literal, $kind:ident, $recipe:literal;)*) => {
         $(#[test]
         fn $test() {
-            is_lock($file, LockKind::$kind, $recipe);
+            check_lock($file, LockKind::$kind, $recipe);
         })*
     };
 }
 
 locks_of! {
     kazoo_lock: "kazoo-2.11-lock", Mutex, "kazoo.Lock";
-    kazoo_lock_that_is_idle: "kazoo-2.11-lock-idle", Mutex, "kazoo.Lock";
+    idle_kazoo_lock: "kazoo-2.11-lock-idle", Mutex, "kazoo.Lock";
     kazoo_election: "kazoo-2.11-election", Mutex, "kazoo.Election";
     kazoo_read_write: "kazoo-2.11-rwlock", ReadWrite, "kazoo.ReadLock";
-    kazoo_read_write_with_a_writer: "kazoo-2.11-rwlock-writer-holds", ReadWrite, "kazoo.ReadLock";
+    kazoo_read_write_with_writer: "kazoo-2.11-rwlock-writer-holds", ReadWrite, "kazoo.ReadLock";
     curator_mutex: "curator-5.7-mutex", Mutex, "curator.InterProcessMutex";
-    curator_mutex_entered_again: "curator-5.7-mutex-reentrant", Mutex, "curator.InterProcessMutex";
-    curator_mutex_that_may_be_revoked: "curator-5.7-mutex-revocable", Mutex, "curator.InterProcessMutex";
+    reentrant_curator_mutex: "curator-5.7-mutex-reentrant", Mutex, "curator.InterProcessMutex";
+    revocable_curator_mutex: "curator-5.7-mutex-revocable", Mutex, "curator.InterProcessMutex";
     curator_multi_lock: "curator-5.7-multilock", Mutex, "curator.InterProcessMutex";
     curator_leader_selector: "curator-5.7-leader-selector", Mutex, "curator.LeaderSelector";
     curator_leader_latch: "curator-5.7-leader-latch", Election, "curator.LeaderLatch";
@@ -112,16 +112,16 @@ locks_of! {
 }
 
 #[test]
-fn kazoo_lock_without_a_session_is_told() {
-    let recorded = is_lock("kazoo-2.11-lock-nonephemeral", LockKind::Mutex, "kazoo.Lock");
+fn kazoo_lock_without_session_is_reported() {
+    let recorded = check_lock("kazoo-2.11-lock-nonephemeral", LockKind::Mutex, "kazoo.Lock");
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!(lock.holders[0].session, None);
     assert_eq!(lock.findings[0].code, "persistent_contender");
 }
 
 #[test]
-fn kazoo_lock_that_waits_for_itself_is_told_and_is_no_deadlock() {
-    let recorded = is_lock("kazoo-2.11-lock-self-deadlock", LockKind::Mutex, "kazoo.Lock");
+fn kazoo_self_wait_is_reported_but_no_deadlock() {
+    let recorded = check_lock("kazoo-2.11-lock-self-deadlock", LockKind::Mutex, "kazoo.Lock");
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!(lock.findings[0].code, "self_wait");
     assert_eq!(zooscope_model::deadlocks(&recorded.revision), []);
@@ -129,33 +129,33 @@ fn kazoo_lock_that_waits_for_itself_is_told_and_is_no_deadlock() {
 
 #[test]
 fn curator_contenders_of_one_session_are_no_deadlock() {
-    let recorded = is_lock("curator-5.7-mutex-same-session", LockKind::Mutex, "curator.InterProcessMutex");
+    let recorded = check_lock("curator-5.7-mutex-same-session", LockKind::Mutex, "curator.InterProcessMutex");
     assert_eq!(zooscope_model::deadlocks(&recorded.revision), []);
 }
 
 #[test]
-fn curator_deadlock_of_two_sessions_is_found_with_its_circle() {
-    let recorded = is_lock("curator-5.7-mutex-deadlock", LockKind::Mutex, "curator.InterProcessMutex");
+fn curator_deadlock_of_two_sessions_is_found() {
+    let recorded = check_lock("curator-5.7-mutex-deadlock", LockKind::Mutex, "curator.InterProcessMutex");
     let [deadlock] = zooscope_model::deadlocks(&recorded.revision).try_into().unwrap();
     let [first, second] = deadlock.members.try_into().unwrap();
     assert_ne!(first.session, second.session);
     assert_eq!((&first.holds, &first.waits_for), (&second.waits_for, &second.holds));
-    let held = project::lock(&recorded.revision, &first.holds, 9).unwrap();
+    let held = views::lock(&recorded.revision, &first.holds, 9).unwrap();
     assert_eq!(held.holders[0].session, Some(first.session));
 }
 
 #[test]
 fn kazoo_semaphore() {
-    let recorded = is_lock("kazoo-2.11-semaphore", LockKind::Semaphore, "kazoo.Semaphore");
+    let recorded = check_lock("kazoo-2.11-semaphore", LockKind::Semaphore, "kazoo.Semaphore");
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!(lock.capacity, Some(2));
-    assert_eq!(lock.waiters[0].waits_for.as_ref(), Some(&lock.path), "the first watches the leases");
+    assert_eq!(lock.waiters[0].waits_for.as_ref(), Some(&lock.path), "the first waiter watches the leases");
     assert_eq!(lock.waiters[1].waits_for.as_ref(), Some(&lock.waiters[0].path));
 }
 
 #[test]
 fn salt_semaphore_with_persistent_leases() {
-    let recorded = is_lock("salt-zk-concurrency", LockKind::Semaphore, "salt.zk_concurrency");
+    let recorded = check_lock("salt-zk-concurrency", LockKind::Semaphore, "salt.zk_concurrency");
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!((lock.confidence, lock.capacity), (Confidence::Certain, Some(2)));
     let holders: Vec<_> =
@@ -167,7 +167,7 @@ macro_rules! curator_semaphores {
     ($($test:ident: $file:literal;)*) => {
         $(#[test]
         fn $test() {
-            let recorded = is_lock($file, LockKind::Semaphore, "curator.InterProcessSemaphoreV2");
+            let recorded = check_lock($file, LockKind::Semaphore, "curator.InterProcessSemaphoreV2");
             let [lock] = locks(&recorded).try_into().unwrap();
             assert_eq!(lock.capacity.map(u64::from), recorded.expected["max_leases"].as_u64());
             assert_eq!(lock.waiters[0].state, MemberState::Pending);
@@ -177,13 +177,13 @@ macro_rules! curator_semaphores {
 
 curator_semaphores! {
     curator_semaphore: "curator-5.7-semaphore";
-    curator_semaphore_of_one: "curator-5.7-semaphore-mutex";
-    curator_semaphore_with_a_shared_count: "curator-5.7-semaphore-sharedcount";
+    curator_semaphore_with_one_lease: "curator-5.7-semaphore-mutex";
+    curator_semaphore_with_shared_count: "curator-5.7-semaphore-sharedcount";
 }
 
 #[test]
-fn curator_semaphore_that_is_wedged_is_a_semaphore() {
-    // That it is wedged shows in time only; the tree of one moment looks like a holder and a waiter.
+fn wedged_curator_semaphore_is_recognised() {
+    // One tree shows a holder and a waiter. Only time shows that the semaphore is wedged.
     let [lock] = locks(&Recorded::tree("curator-5.7-semaphore-wedged")).try_into().unwrap();
     assert_eq!(lock.kind, LockKind::Semaphore);
     assert_eq!(lock.held_by + lock.blocked, 2);
@@ -193,7 +193,7 @@ macro_rules! queues_of {
     ($($test:ident: $file:literal, $kind:ident, $recipe:literal;)*) => {
         $(#[test]
         fn $test() {
-            is_queue($file, QueueKind::$kind, $recipe);
+            check_queue($file, QueueKind::$kind, $recipe);
         })*
     };
 }
@@ -207,7 +207,7 @@ queues_of! {
 
 #[test]
 fn kazoo_queue() {
-    let (recorded, queue) = is_queue("kazoo-2.11-queue", QueueKind::Priority, "kazoo.Queue");
+    let (recorded, queue) = check_queue("kazoo-2.11-queue", QueueKind::Priority, "kazoo.Queue");
     let priorities: Vec<_> = items(&recorded, &queue).iter().map(|item| item.priority).collect();
     assert_eq!(priorities, [Some(50), Some(100), Some(100)]);
 }
@@ -215,7 +215,7 @@ fn kazoo_queue() {
 #[test]
 fn curator_priority_queue() {
     let (recorded, queue) =
-        is_queue("curator-5.7-priority-queue", QueueKind::Priority, "curator.DistributedPriorityQueue");
+        check_queue("curator-5.7-priority-queue", QueueKind::Priority, "curator.DistributedPriorityQueue");
     let items = items(&recorded, &queue);
     let priorities: Vec<_> = items.iter().map(|item| item.priority).collect();
     assert_eq!(priorities, [Some(-3), Some(0), Some(5), Some(1000)]);
@@ -224,13 +224,13 @@ fn curator_priority_queue() {
 }
 
 #[test]
-fn curator_delay_queue_is_taken_by_time() {
+fn curator_delay_queue_is_sorted_by_time() {
     let recorded = Recorded::tree("curator-5.7-delay-queue");
     let [queue] = queues(&recorded).try_into().unwrap();
     assert_eq!(queue.kind, QueueKind::Delay);
     let items = items(&recorded, &queue);
     assert!(items.windows(2).all(|pair| pair[0].not_before < pair[1].not_before));
-    // The fixture lists its items by name, newest time last; consumers take the earliest first.
+    // The recording lists the items by name.
     let mut times: Vec<i64> = recorded.expected["epochs_ms"]
         .as_array()
         .unwrap()
@@ -242,7 +242,7 @@ fn curator_delay_queue_is_taken_by_time() {
 }
 
 #[test]
-fn curator_queue_with_a_lock_path_shows_what_is_being_processed() {
+fn curator_queue_with_lock_path_shows_taken_items() {
     let recorded = Recorded::tree("curator-5.7-queue-lockpath");
     let [queue] = queues(&recorded).try_into().unwrap();
     assert_eq!((queue.depth, queue.in_flight, queue.consumers), (3, Some(1), Some(1)));
@@ -253,11 +253,11 @@ fn curator_queue_with_a_lock_path_shows_what_is_being_processed() {
         .collect();
     assert_eq!(taken[0].as_str(), recorded.expected["in_process"][0]["entry"].as_str().unwrap());
     assert_eq!(taken.len(), 1);
-    assert_eq!(locks(&recorded), [], "the lock path is no lock of its own");
+    assert_eq!(locks(&recorded), [], "the lock path is not a lock");
 }
 
 #[test]
-fn kazoo_locking_queue_shows_what_is_taken() {
+fn kazoo_locking_queue_shows_taken_items() {
     let recorded = Recorded::tree("kazoo-2.11-locking-queue");
     let [queue] = queues(&recorded).try_into().unwrap();
     assert_eq!(queue.kind, QueueKind::Locking);
@@ -269,8 +269,8 @@ fn kazoo_locking_queue_shows_what_is_taken() {
 }
 
 #[test]
-fn taskflow_job_board_shows_who_claimed_a_job() {
-    let (recorded, queue) = is_queue("taskflow-jobboard", QueueKind::Locking, "taskflow.JobBoard");
+fn taskflow_job_board_shows_claims() {
+    let (recorded, queue) = check_queue("taskflow-jobboard", QueueKind::Locking, "taskflow.JobBoard");
     assert_eq!((queue.in_flight, queue.consumers, queue.findings.len()), (Some(2), Some(2), 0));
     assert!(queue.hands_off.is_some());
     for item in items(&recorded, &queue) {
@@ -285,7 +285,7 @@ fn taskflow_job_board_shows_who_claimed_a_job() {
 }
 
 #[test]
-fn tooz_group_with_an_election() {
+fn tooz_group_has_an_election() {
     let recorded = Recorded::tree("tooz-group-election");
     let [group, election] = locks(&recorded).try_into().unwrap();
     assert_eq!((group.kind, group.findings.len()), (LockKind::Group, 0));
@@ -293,8 +293,8 @@ fn tooz_group_with_an_election() {
     recorded.expects("leader", &paths(&election.holders));
 }
 
-/// The one group or barrier with the members that the clients told, all of them in this state.
-fn is_together(name: &str, kind: LockKind, recipe: &str, key: &str, state: MemberState) -> Lock {
+/// Checks that the only group or barrier has the members that the clients reported, all in this state.
+fn check_group(name: &str, kind: LockKind, recipe: &str, key: &str, state: MemberState) -> Lock {
     let recorded = Recorded::tree(name);
     assert_eq!(queues(&recorded), []);
     let [lock] = locks(&recorded).try_into().unwrap();
@@ -310,7 +310,7 @@ macro_rules! groups_of {
     ($($test:ident: $file:literal, $recipe:literal;)*) => {
         $(#[test]
         fn $test() {
-            let group = is_together($file, LockKind::Group, $recipe, "members", MemberState::Present);
+            let group = check_group($file, LockKind::Group, $recipe, "members", MemberState::Present);
             assert!(group.findings.is_empty());
         })*
     };
@@ -326,7 +326,7 @@ macro_rules! barriers_of {
     ($($test:ident: $filling:literal, $full:literal, $recipe:literal;)*) => {
         $(#[test]
         fn $test() {
-            let lock = |file, state| is_together(file, LockKind::Barrier, $recipe, "participants", state);
+            let lock = |file, state| check_group(file, LockKind::Barrier, $recipe, "participants", state);
             let filling = lock($filling, MemberState::Waiting);
             let ready = filling.path.child("ready").unwrap();
             assert!(filling.waiters.iter().all(|waiter| waiter.waits_for.as_ref() == Some(&ready)));
@@ -344,18 +344,18 @@ barriers_of! {
 }
 
 #[test]
-fn the_locks_of_a_set_partitioner_are_locks_and_its_party_is_a_group() {
+fn set_partitioner_has_locks_and_a_group() {
     let recorded = Recorded::tree("kazoo-2.11-set-partitioner");
     assert_eq!(queues(&recorded), []);
     let (groups, partitions): (Vec<_>, Vec<_>) =
         locks(&recorded).into_iter().partition(|lock| lock.kind == LockKind::Group);
     assert_eq!(groups[0].recipe.to_string(), "kazoo.SetPartitioner");
     assert_eq!((groups.len(), groups[0].holders.len(), partitions.len()), (1, 2, 3));
-    for who in groups[0].holders.iter() {
-        let name = who.identity.as_deref().unwrap().strip_prefix("worker-").unwrap();
+    for worker in &groups[0].holders {
+        let name = worker.identity.as_deref().unwrap().strip_prefix("worker-").unwrap();
         let mut held: Vec<_> = partitions
             .iter()
-            .filter(|lock| lock.holders[0].session == who.session)
+            .filter(|lock| lock.holders[0].session == worker.session)
             .map(|lock| lock.path.name())
             .collect();
         held.sort_unstable();
@@ -365,7 +365,7 @@ fn the_locks_of_a_set_partitioner_are_locks_and_its_party_is_a_group() {
 }
 
 #[test]
-fn kazoo_lease_names_its_holder_and_its_end() {
+fn kazoo_lease_shows_holder_and_end() {
     let recorded = Recorded::tree("kazoo-2.11-nonblocking-lease");
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!((lock.kind, lock.recipe.to_string().as_str()), (LockKind::Lease, "kazoo.NonBlockingLease"));
@@ -377,17 +377,20 @@ fn kazoo_lease_names_its_holder_and_its_end() {
 }
 
 #[test]
-fn kazoo_leases_are_as_many_as_were_obtained() {
+fn kazoo_multi_lease_has_one_lock_per_place() {
     let recorded = Recorded::tree("kazoo-2.11-multi-nonblocking-lease");
     let locks = locks(&recorded);
-    let obtained =
-        recorded.expected["obtained"].as_array().unwrap().iter().filter(|told| told.as_bool() == Some(true));
+    let obtained = recorded.expected["obtained"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|obtained| obtained.as_bool() == Some(true));
     assert_eq!(locks.len(), obtained.count());
     assert!(locks.iter().all(|lock| lock.recipe.0[0] == "kazoo.MultiNonBlockingLease" && lock.held_by == 1));
 }
 
 #[test]
-fn hadoop_elector_is_left_alone() {
+fn hadoop_elector_is_never_released() {
     let recorded = Recorded::tree("hadoop-active-standby-elector");
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!(
@@ -401,7 +404,7 @@ fn hadoop_elector_is_left_alone() {
 }
 
 #[test]
-fn patroni_has_a_leader_and_members_and_is_left_alone() {
+fn patroni_leader_and_members_are_never_released() {
     let recorded = Recorded::tree("patroni");
     let [leader, members] = locks(&recorded).try_into().unwrap();
     assert_eq!((leader.kind, members.kind), (LockKind::Election, LockKind::Group));
@@ -412,21 +415,21 @@ fn patroni_has_a_leader_and_members_and_is_left_alone() {
 }
 
 #[test]
-fn clickhouse_has_queues_and_an_election_and_is_left_alone() {
+fn clickhouse_queues_and_election_allow_no_action() {
     let recorded = Recorded::not_lock("clickhouse-replicated");
     let [election] = locks(&recorded).try_into().unwrap();
     assert_eq!(election.recipe.to_string(), "clickhouse.LeaderElection");
     assert_eq!(election.holders[0].identity.as_deref(), Some("r1"));
     assert!(election.hands_off.is_some() && election.findings.is_empty());
-    // The table's log, its blocks and its mutations are no queue that anybody consumes.
+    // Nobody consumes the log, the blocks and the mutations of a table.
     let queues = queues(&recorded);
-    let told: Vec<_> =
+    let found: Vec<_> =
         queues.iter().map(|queue| (queue.path.as_str(), queue.recipe.to_string(), queue.depth)).collect();
     let depth =
         |replica: &str| u32::try_from(recorded.expected["queue_depth"][replica].as_u64().unwrap()).unwrap();
     let replication = || "clickhouse.ReplicationQueue".to_owned();
     assert_eq!(
-        told,
+        found,
         [
             ("/clickhouse/tables/01/t/replicas/r1/queue", replication(), depth("r1")),
             ("/clickhouse/tables/01/t/replicas/r2/queue", replication(), depth("r2")),
@@ -440,7 +443,7 @@ macro_rules! neither {
     ($($test:ident: $read:ident($file:literal);)*) => {
         $(#[test]
         fn $test() {
-            is_neither(&Recorded::$read($file));
+            check_nothing_found(&Recorded::$read($file));
         })*
     };
 }
@@ -463,13 +466,13 @@ fn every_recorded_tree_has_a_test() {
 }
 
 #[test]
-fn a_lock_between_two_holders_and_a_drained_queue_stay_in_sight_while_their_directories_do() {
+fn idle_lock_and_empty_queue_stay_visible() {
     for (file, path) in
         [("kazoo-2.11-lock", "/r/kazoo-2.11/lock"), ("curator-5.7-queue", "/r/curator-5.7/queue")]
     {
         let Recorded { revision, .. } = Recorded::tree(file);
         let path = ZnodePath::parse(path).unwrap();
-        let before = (project::lock(&revision, &path, 9), project::queue(&revision, &path));
+        let before = (views::lock(&revision, &path, 9), views::queue(&revision, &path));
         let mut tree = revision.tree.clone();
         let children: Vec<String> =
             tree.get(&path).unwrap().children().map(|(name, _)| name.to_owned()).collect();
@@ -477,21 +480,21 @@ fn a_lock_between_two_holders_and_a_drained_queue_stay_in_sight_while_their_dire
         let idle = revision.next(tree.clone(), revision.info.clone(), revision.at);
         match before {
             (Some(lock), None) => {
-                let now = project::lock(&idle, &path, 9).unwrap();
+                let now = views::lock(&idle, &path, 9).unwrap();
                 assert_eq!((now.kind, now.recipe), (lock.kind, lock.recipe));
                 assert_eq!((now.held_by, now.blocked, now.held_since), (0, 0, None));
-                assert_eq!(project::lock_paths(&idle, "", LockSort::Blocked), std::slice::from_ref(&path));
+                assert_eq!(views::lock_paths(&idle, "", LockSort::Blocked), std::slice::from_ref(&path));
             }
             (None, Some(queue)) => {
-                let now = project::queue(&idle, &path).unwrap();
+                let now = views::queue(&idle, &path).unwrap();
                 assert_eq!((now.kind, now.recipe, now.depth), (queue.kind, queue.recipe, 0));
-                assert_eq!(project::items(&idle, &path, 0, 9).unwrap(), []);
+                assert_eq!(views::items(&idle, &path, 0, 9).unwrap(), []);
             }
             other => panic!("{other:?}"),
         }
         assert!(tree.remove(&path));
-        let gone = idle.next(tree, revision.info.clone(), revision.at);
-        assert_eq!(project::lock(&gone, &path, 9), None);
-        assert_eq!(project::queue(&gone, &path), None);
+        let deleted = idle.next(tree, revision.info.clone(), revision.at);
+        assert_eq!(views::lock(&deleted, &path, 9), None);
+        assert_eq!(views::queue(&deleted, &path), None);
     }
 }

@@ -1,32 +1,32 @@
-//! A holder is compared with the servers' watches before it may be released.
+//! Before a release the holder is compared with the servers' watches.
 
 use std::collections::BTreeSet;
 
 use zooscope_model::{Revision, unchecked_locks};
-use zooscope_protocol::action::Owner;
-use zooscope_protocol::ladder::Deed;
+use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{Action, RefusalCode, SessionId, Target, Timestamp, ZnodePath};
 
-use crate::built::{Built, at, watches};
 use crate::declared::{declaration, declarations};
-use crate::findings::{all, child, one, told};
-use crate::ladder::{codes, evict, release, rung, with};
+use crate::findings::{expect, find, findings, nth_child};
+use crate::fixture_tree::{TestTree, at, watches};
+use crate::remedies::{codes, evict, release, remedy, with};
 
-/// Three contenders of a lock, and their znodes. By the layout the first one holds.
+/// A lock with three contenders, and their paths. By the layout the first one holds.
 fn contenders() -> (Revision, [String; 3]) {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2, 3]);
-    (built.revision(), [0, 1, 2].map(|place| child(&built, "/l", place)))
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2, 3]);
+    (zk.revision(), [0, 1, 2].map(|index| nth_child(&zk, "/l", index)))
 }
 
-/// The revision after two answers of the servers.
-fn answered(revision: &Revision, first: &[(&str, &[i64])], second: &[(&str, &[i64])]) -> Revision {
+/// The revision after two reports of the servers.
+fn with_reports(revision: &Revision, first: &[(&str, &[i64])], second: &[(&str, &[i64])]) -> Revision {
     let now = with(revision, watches(revision, "/l", 2, first));
     with(&now, watches(revision, "/l", 4, second))
 }
 
-/// The code of a refusal, or the codes of the warnings about the holder.
+/// Plans a release. Returns the code of the refusal, or the codes of the warnings about the holder.
 fn outcome(now: &Revision, holder: &str) -> Result<Vec<String>, RefusalCode> {
     let plan = release(now, holder).map_err(|refusal| refusal.code)?;
     let warnings = codes(&plan.warnings).into_iter().filter(|code| code.starts_with("holder_"));
@@ -36,70 +36,74 @@ fn outcome(now: &Revision, holder: &str) -> Result<Vec<String>, RefusalCode> {
 #[test]
 fn release_is_refused_when_holder_waits() {
     let (now, [first, second, third]) = contenders();
-    // A lock in which the newest contender holds, and each other one waits for the next.
+    // In this lock the newest contender holds, and each other one waits for the next.
     let newest_first: &[(&str, &[i64])] = &[(&second, &[1]), (&third, &[2])];
-    let now = answered(&now, newest_first, newest_first);
+    let now = with_reports(&now, newest_first, newest_first);
     assert_eq!(outcome(&now, &first), Err(RefusalCode::HolderWaits));
-    assert_eq!(rung(&now, &at("/l"), Deed::Release).code, Some(RefusalCode::HolderWaits));
+    assert_eq!(remedy(&now, &at("/l"), RemedyKind::Release).code, Some(RefusalCode::HolderWaits));
     assert_eq!(evict(&now, 1).unwrap_err().code, RefusalCode::HolderWaits);
-    assert_eq!(told(&now, "holder_waits").members, [at(&first)]);
-    assert_eq!(all(&now).len(), 1, "nothing is said about who should watch whom");
+    assert_eq!(expect(&now, "holder_waits").members, [at(&first)]);
+    assert_eq!(findings(&now).len(), 1, "missing watches are not reported");
 
     let ours = declaration("ours", "/l", DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
     let declared = now.with_declarations(declarations([ours]), now.at);
     assert_eq!(outcome(&declared, &first), Ok(vec!["holder_waits".to_owned()]));
-    assert_eq!(one(&declared, "holder_waits"), None);
+    assert_eq!(find(&declared, "holder_waits"), None);
 }
 
 #[test]
 fn leftover_watch_of_holder_is_no_wait() {
     let (now, [first, second, _]) = contenders();
-    // A thread of the holder's client waited behind the second contender, and gave up.
+    // Another thread of the holder's client waited for the second contender and timed out.
     let watched: &[(&str, &[i64])] = &[(&first, &[2]), (&second, &[3, 1])];
-    assert_eq!(outcome(&answered(&now, watched, watched), &first), Ok(vec![]));
+    assert_eq!(outcome(&with_reports(&now, watched, watched), &first), Ok(vec![]));
 }
 
 #[test]
 fn session_with_several_contenders_is_not_compared() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2, 1]);
-    let [first, second] = [0, 1].map(|place| child(&built, "/l", place));
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2, 1]);
+    let [first, second] = [0, 1].map(|index| nth_child(&zk, "/l", index));
     let watched: &[(&str, &[i64])] = &[(&second, &[1])];
-    assert_eq!(outcome(&answered(&built.revision(), watched, watched), &first), Ok(vec![]));
+    assert_eq!(outcome(&with_reports(&zk.revision(), watched, watched), &first), Ok(vec![]));
 }
 
 #[test]
-fn one_answer_does_not_refuse_release() {
+fn one_report_does_not_refuse_release() {
     let (now, [first, second, third]) = contenders();
     let in_order: &[(&str, &[i64])] = &[(&first, &[2]), (&second, &[3])];
     let reversed: &[(&str, &[i64])] = &[(&second, &[1]), (&third, &[2])];
-    assert_eq!(outcome(&answered(&now, reversed, in_order), &first), Ok(vec![]));
-    let pending = answered(&now, in_order, reversed);
+    assert_eq!(outcome(&with_reports(&now, reversed, in_order), &first), Ok(vec![]));
+    let pending = with_reports(&now, in_order, reversed);
     assert_eq!(outcome(&pending, &first), Ok(vec!["holder_unchecked".to_owned()]));
     let release = release(&pending, &first).unwrap().action;
     assert_eq!(unchecked_locks(&pending, &release, Timestamp(0)), BTreeSet::from([at("/l")]));
 }
 
 #[test]
-fn plan_says_when_watches_are_not_reported() {
+fn plan_warns_if_watches_are_not_reported() {
     let (now, [first, ..]) = contenders();
     let mut silent = watches(&now, "/l", 2, &[]);
-    silent.watches.values_mut().for_each(|told| told.complete = false);
+    silent.watches.values_mut().for_each(|watches| watches.complete = false);
     let now = with(&now, silent);
     assert_eq!(outcome(&now, &first), Ok(vec!["holder_unchecked".to_owned()]));
     let release = release(&now, &first).unwrap().action;
-    assert_eq!(unchecked_locks(&now, &release, Timestamp(0)), BTreeSet::new(), "another answer says no more");
+    assert_eq!(
+        unchecked_locks(&now, &release, Timestamp(0)),
+        BTreeSet::new(),
+        "another report would not help"
+    );
 }
 
 #[test]
-fn watches_are_needed_for_contended_locks_only() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2]);
-    built.kazoo("/other", &[1, 3]);
-    built.kazoo("/alone", &[1]);
-    let now = built.revision();
+fn only_contended_locks_need_watches() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2]);
+    zk.kazoo("/other", &[1, 3]);
+    zk.kazoo("/alone", &[1]);
+    let now = zk.revision();
     let target = |lock: &str| {
-        let path = at(&child(&built, lock, 0));
+        let path = at(&nth_child(&zk, lock, 0));
         let stat = now.tree.get(&path).unwrap().stat();
         Action::Release(Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() })
     };
@@ -108,14 +112,18 @@ fn watches_are_needed_for_contended_locks_only() {
     };
     assert_eq!(unchecked(&now, &target("/l"), now.at), [at("/l")]);
     assert_eq!(unchecked(&now, &target("/alone"), now.at), []);
-    let evict = Action::Evict(Owner { session: SessionId(1) });
+    let evict = Action::Evict(SessionTarget { session: SessionId(1) });
     assert_eq!(unchecked(&now, &evict, now.at), [at("/l"), at("/other")]);
 
-    let first = child(&built, "/l", 0);
+    let first = nth_child(&zk, "/l", 0);
     let later = with(&now, watches(&now, "/l", 2, &[(&first, &[2])]));
     assert_eq!(unchecked(&later, &target("/l"), later.at), []);
-    assert_eq!(unchecked(&later, &target("/l"), Timestamp(later.at.0 + 1)), [at("/l")], "it is too old");
-    // The second contender came as the servers were asked: neither of the two may have set its watch yet.
+    assert_eq!(
+        unchecked(&later, &target("/l"), Timestamp(later.at.0 + 1)),
+        [at("/l")],
+        "the report is too old"
+    );
+    // The second contender was created during the report, so it may not have set its watch yet.
     let early = with(&now, watches(&now, "/l", -5, &[]));
     assert_eq!(unchecked(&early, &target("/l"), Timestamp(0)), [at("/l")]);
 }

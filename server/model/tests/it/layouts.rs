@@ -1,16 +1,16 @@
-//! Every recipe that nobody recorded, drawn from its layout: who holds, who waits for whom, and what is refused.
+//! Recipes without a recording, by their layout: the holders, the waiters and the allowed actions.
 
-use zooscope_model::project;
+use zooscope_model::views;
 use zooscope_protocol::Confidence::{Certain, Likely};
 use zooscope_protocol::{LockKind, MemberState};
 
-use crate::drawn::Drawn;
+use crate::layout_tree::LayoutTree;
 
 #[test]
-fn kazoo_lease_tells_its_end_and_stays_when_it_has_passed() {
+fn ended_kazoo_lease_has_no_holder() {
     let lease = |end| {
         let holder = format!(r#"/l/lease_holder = {{"version": 1, "holder": "h", "end": "{end}"}}"#);
-        Drawn::tree(&holder).is_lock("/l", "kazoo.NonBlockingLease", Certain, "lease_holder |")
+        LayoutTree::tree(&holder).check_lock("/l", "kazoo.NonBlockingLease", Certain, "lease_holder |")
     };
     let ended = lease("1970-01-01T00:00:01");
     assert_eq!((ended.kind, ended.findings[0].code.as_str()), (LockKind::Lease, "lease_ended"));
@@ -20,59 +20,74 @@ fn kazoo_lease_tells_its_end_and_stays_when_it_has_passed() {
     assert_eq!((runs.findings[0].code.as_str(), runs.held_by), ("lease_runs", 1));
     assert_eq!(runs.holders[0].state, MemberState::Holding);
     let root = r#"/lease_holder = {"version": 1, "holder": "h", "end": "1970-01-01T00:00:02"}"#;
-    Drawn::tree(root).is_lock("/", "kazoo.NonBlockingLease", Certain, "lease_holder |");
+    LayoutTree::tree(root).check_lock("/", "kazoo.NonBlockingLease", Certain, "lease_holder |");
 }
 
 #[test]
-fn curator_double_barrier_of_a_flink_job_is_none() {
-    Drawn::tree("/jobs = \u{0}\n/jobs/a/{a} @1\n/jobs/a/{b} @2\n/jobs/a/other").is_nothing();
-    Drawn::tree("/d/{a} @1\n/d/ready").is_lock("/d", "curator.DistributedDoubleBarrier", Certain, "{a} |");
+fn flink_job_is_no_double_barrier() {
+    LayoutTree::tree("/jobs = \u{0}\n/jobs/a/{a} @1\n/jobs/a/{b} @2\n/jobs/a/other").check_nothing_found();
+    LayoutTree::tree("/d/{a} @1\n/d/ready").check_lock(
+        "/d",
+        "curator.DistributedDoubleBarrier",
+        Certain,
+        "{a} |",
+    );
 }
 
 #[test]
-fn what_flink_locks_is_no_barrier() {
+fn flink_locks_are_no_barrier() {
     // A Java object begins with these bytes.
     let flink = |data: &[u8]| {
-        let mut built = crate::built::Built::default();
-        built.create("/flink/c/jobgraphs/j", 0, data);
-        built.create(&format!("/flink/c/jobgraphs/j/locks/{}", crate::built::guid(1)), 1, b"10.0.0.1");
-        built
+        let mut zk = crate::fixture_tree::TestTree::default();
+        zk.create("/flink/c/jobgraphs/j", 0, data);
+        zk.create(&format!("/flink/c/jobgraphs/j/locks/{}", crate::fixture_tree::guid(1)), 1, b"10.0.0.1");
+        zk
     };
-    Drawn(flink(&[0xac, 0xed, 0, 5]).revision()).is_nothing();
-    // It is read again when the data around it changes.
-    let mut built = flink(b"");
-    let before = built.revision();
-    assert_eq!(Drawn(built.revision()).locks().len(), 1);
-    let path = crate::built::at("/flink/c/jobgraphs/j");
-    let mut record = built.tree.get(&path).unwrap().record().clone();
+    LayoutTree(flink(&[0xac, 0xed, 0, 5]).revision()).check_nothing_found();
+    // The directory is examined again when the data of its parent changes.
+    let mut zk = flink(b"");
+    let before = zk.revision();
+    assert_eq!(LayoutTree(zk.revision()).locks().len(), 1);
+    let path = crate::fixture_tree::at("/flink/c/jobgraphs/j");
+    let mut record = zk.tree.get(&path).unwrap().record().clone();
     record.data = std::sync::Arc::from(&[0xac, 0xed, 0, 5][..]);
-    built.tree.put(&path, record);
-    let after = Drawn(built.after(&before));
+    zk.tree.put(&path, record);
+    let after = LayoutTree(zk.after(&before));
     assert_eq!(after.locks().len(), 0);
 }
 
 #[test]
-fn directories_that_are_only_called_like_a_semaphore_s_are_none() {
+fn directory_named_like_semaphore_part_is_a_lock() {
     let path = "/app/locks";
-    let mutex = Drawn::tree(
+    let mutex = LayoutTree::tree(
         "/app/locks/_c_{a}-lock-0000000000 @1\n/app/locks/_c_{b}-lock-0000000001 @2\n/app/leases/foo = x",
     );
-    let stands = "_c_{a}-lock-0000000000 | _c_{b}-lock-0000000001>_c_{a}-lock-0000000000";
+    let members = "_c_{a}-lock-0000000000 | _c_{b}-lock-0000000001>_c_{a}-lock-0000000000";
     let names = "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
-    mutex.is_lock(path, names, Certain, stands);
-    let written = Drawn::tree("/app/locks/lock-0000000000 @1\n/app/leases/foo = x");
-    written.is_lock(path, "zookeeper-client.Lock or php-zookeeper-recipes.Lock", Likely, "lock-0000000000 |");
+    mutex.check_lock(path, names, Certain, members);
+    let written = LayoutTree::tree("/app/locks/lock-0000000000 @1\n/app/leases/foo = x");
+    written.check_lock(
+        path,
+        "zookeeper-client.Lock or php-zookeeper-recipes.Lock",
+        Likely,
+        "lock-0000000000 |",
+    );
     let names = "curator.InterProcessSemaphoreV2 or curator.InterProcessSemaphoreMutex";
-    // Between the first place in the queue and its lease is an instant; what stays so may be a mutex.
-    let first = Drawn::tree("/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases");
-    first.is_lock("/s", names, Likely, "| _c_{a}-lock-0000000000>leases");
-    // What is a semaphore stays one with a child too many, for its inner lock must be left alone.
-    let spoilt = Drawn::tree(
+    // The first waiter creates its lease at once. Without a lease it may be a mutex.
+    let first = LayoutTree::tree("/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases");
+    first.check_lock("/s", names, Likely, "| _c_{a}-lock-0000000000>leases");
+    // A foreign child does not make it a mutex, because its inner lock must not be touched.
+    let with_foreign_child = LayoutTree::tree(
         "/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases/_c_{b}-lease-0000000000 @2\n/s/leases/note",
     );
-    let lock = spoilt.is_lock("/s", names, Likely, "_c_{b}-lease-0000000000 | _c_{a}-lock-0000000000>leases");
+    let lock = with_foreign_child.check_lock(
+        "/s",
+        names,
+        Likely,
+        "_c_{b}-lease-0000000000 | _c_{a}-lock-0000000000>leases",
+    );
     assert_eq!(lock.capacity, None, "no lease is pending");
-    Drawn::tree("/q/entries/note\n/q/taken/_c_{a}-lock-0000000000 @1").is_lock(
+    LayoutTree::tree("/q/entries/note\n/q/taken/_c_{a}-lock-0000000000 @1").check_lock(
         "/q/taken",
         "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock",
         Certain,
@@ -81,15 +96,15 @@ fn directories_that_are_only_called_like_a_semaphore_s_are_none() {
 }
 
 #[test]
-fn inner_lock_beside_a_directory_is_never_a_mutex() {
+fn inner_lock_is_never_a_mutex() {
     for (directory, confidence) in [
         ("/x = 3", Certain),
-        // Without a limit, as Salt leaves it when a lease was forced.
+        // Salt creates it without a limit when a lease is forced.
         ("/x", Certain),
         ("/x = 1\n/x/{B} = m0", Certain),
         ("/x = 3\n/x/file", Likely),
     ] {
-        let [lock] = Drawn::tree(&format!("{directory}\n/x-__lock__/{{A}}__lock__0000000000 @1"))
+        let [lock] = LayoutTree::tree(&format!("{directory}\n/x-__lock__/{{A}}__lock__0000000000 @1"))
             .locks()
             .try_into()
             .unwrap();
@@ -107,108 +122,108 @@ fn inner_lock_beside_a_directory_is_never_a_mutex() {
 }
 
 #[test]
-fn zookeeper_async_lock_is_found_whatever_its_path() {
-    let lock = Drawn::tree("/rust/app/{a}_0000000000 @1\n/rust/app/{b}_0000000001 @2");
-    let stands = "{a}_0000000000 | {b}_0000000001>{a}_0000000000";
-    lock.is_lock("/rust/app", "zookeeper-async.Lock", Likely, stands);
+fn zookeeper_async_lock_is_found_at_any_path() {
+    let lock = LayoutTree::tree("/rust/app/{a}_0000000000 @1\n/rust/app/{b}_0000000001 @2");
+    let members = "{a}_0000000000 | {b}_0000000001>{a}_0000000000";
+    lock.check_lock("/rust/app", "zookeeper-async.Lock", Likely, members);
 }
 
 #[test]
 fn persistent_directories_named_by_hashes_are_no_barrier() {
-    Drawn::tree("/images/{A}\n/images/{B}").is_nothing();
+    LayoutTree::tree("/images/{A}\n/images/{B}").check_nothing_found();
 }
 
 #[test]
 fn aiozk_lock() {
-    let lock = Drawn::tree("/l/lock-{A}-0000000001 @1\n/l/lock-{B}-0000000000 @2");
-    let stands = "lock-{B}-0000000000 | lock-{A}-0000000001>lock-{B}-0000000000";
-    lock.is_lock("/l", "aiozk.Lock", Certain, stands);
+    let lock = LayoutTree::tree("/l/lock-{A}-0000000001 @1\n/l/lock-{B}-0000000000 @2");
+    let members = "lock-{B}-0000000000 | lock-{A}-0000000001>lock-{B}-0000000000";
+    lock.check_lock("/l", "aiozk.Lock", Certain, members);
 }
 
 #[test]
 fn aiozk_shared_lock() {
-    let lock = Drawn::tree(
+    let lock = LayoutTree::tree(
         "/l/read-{A}-0000000000 @1
          /l/write-{B}-0000000001 @2
          /l/read-{B}-0000000002 @3",
     );
-    let stands = "read-{A}-0000000000 | write-{B}-0000000001>read-{A}-0000000000 read-{B}-0000000002>write-{B}-0000000001";
-    assert_eq!(lock.is_lock("/l", "aiozk.SharedLock", Certain, stands).kind, LockKind::ReadWrite);
+    let members = "read-{A}-0000000000 | write-{B}-0000000001>read-{A}-0000000000 read-{B}-0000000002>write-{B}-0000000001";
+    assert_eq!(lock.check_lock("/l", "aiozk.SharedLock", Certain, members).kind, LockKind::ReadWrite);
 }
 
 #[test]
 fn aiozk_election_lease_and_party() {
-    let election = Drawn::tree("/e/candidate-{A}-0000000000 @1\n/e/candidate-{B}-0000000001 @2");
-    let stands = "candidate-{A}-0000000000 | candidate-{B}-0000000001>candidate-{A}-0000000000";
-    election.is_lock("/e", "aiozk.LeaderElection", Certain, stands);
-    let lease = Drawn::tree("/l/lease-{A}-0000000000 @1 = 1795473142.5\n/l/lease-{B}-0000000001 @2");
-    let lease = lease.is_lock("/l", "aiozk.Lease", Certain, "lease-{A}-0000000000 lease-{B}-0000000001 |");
+    let election = LayoutTree::tree("/e/candidate-{A}-0000000000 @1\n/e/candidate-{B}-0000000001 @2");
+    let members = "candidate-{A}-0000000000 | candidate-{B}-0000000001>candidate-{A}-0000000000";
+    election.check_lock("/e", "aiozk.LeaderElection", Certain, members);
+    let lease = LayoutTree::tree("/l/lease-{A}-0000000000 @1 = 1795473142.5\n/l/lease-{B}-0000000001 @2");
+    let lease = lease.check_lock("/l", "aiozk.Lease", Certain, "lease-{A}-0000000000 lease-{B}-0000000001 |");
     assert_eq!((lease.kind, lease.holders[0].identity.as_deref()), (LockKind::Lease, None));
-    let party = Drawn::tree("/p/me-{A}-0000000000 @1");
-    assert_eq!(party.is_lock("/p", "aiozk.Party", Likely, "me-{A}-0000000000 |").kind, LockKind::Group);
+    let party = LayoutTree::tree("/p/me-{A}-0000000000 @1");
+    assert_eq!(party.check_lock("/p", "aiozk.Party", Likely, "me-{A}-0000000000 |").kind, LockKind::Group);
 }
 
 #[test]
-fn aiozk_double_barrier_fills_until_its_sentinel_is_there() {
-    let filling = Drawn::tree("/d/worker-{A}-0000000000 @1");
-    filling.is_lock("/d", "aiozk.DoubleBarrier", Likely, "| worker-{A}-0000000000>sentinel");
-    let full = Drawn::tree("/d/worker-{A}-0000000000 @1\n/d/sentinel");
-    full.is_lock("/d", "aiozk.DoubleBarrier", Certain, "worker-{A}-0000000000 |");
+fn aiozk_double_barrier_waits_for_sentinel() {
+    let filling = LayoutTree::tree("/d/worker-{A}-0000000000 @1");
+    filling.check_lock("/d", "aiozk.DoubleBarrier", Likely, "| worker-{A}-0000000000>sentinel");
+    let full = LayoutTree::tree("/d/worker-{A}-0000000000 @1\n/d/sentinel");
+    full.check_lock("/d", "aiozk.DoubleBarrier", Certain, "worker-{A}-0000000000 |");
 }
 
 #[test]
 fn zookeeper_crate_latch() {
-    let latch = Drawn::tree("/l/latch-x-0000000000 @1\n/l/latch-y-0000000001 @2");
-    let stands = "latch-x-0000000000 | latch-y-0000000001>latch-x-0000000000";
-    latch.is_lock("/l", "zookeeper-crate.LeaderLatch", Likely, stands);
+    let latch = LayoutTree::tree("/l/latch-x-0000000000 @1\n/l/latch-y-0000000001 @2");
+    let members = "latch-x-0000000000 | latch-y-0000000001>latch-x-0000000000";
+    latch.check_lock("/l", "zookeeper-crate.LeaderLatch", Likely, members);
 }
 
 #[test]
 fn ruby_locks() {
     let path = "/_zklocking/a__b";
-    let lock = Drawn::tree("/_zklocking/a__b/ex0000000000 @1\n/_zklocking/a__b/ex0000000001 @2");
-    lock.is_lock(path, "zk-ruby.ExclusiveLocker", Likely, "ex0000000000 | ex0000000001>ex0000000000");
-    let shared = Drawn::tree(
+    let lock = LayoutTree::tree("/_zklocking/a__b/ex0000000000 @1\n/_zklocking/a__b/ex0000000001 @2");
+    lock.check_lock(path, "zk-ruby.ExclusiveLocker", Likely, "ex0000000000 | ex0000000001>ex0000000000");
+    let shared = LayoutTree::tree(
         "/_zklocking/a__b/sh0000000000 @1
          /_zklocking/a__b/sh0000000001 @2
          /_zklocking/a__b/ex0000000002 @3
          /_zklocking/a__b/sh0000000003 @4",
     );
-    let stands = "sh0000000000 sh0000000001 | ex0000000002>sh0000000001 sh0000000003>ex0000000002";
-    shared.is_lock(path, "zk-ruby.SharedLocker or zk-ruby.ExclusiveLocker", Likely, stands);
+    let members = "sh0000000000 sh0000000001 | ex0000000002>sh0000000001 sh0000000003>ex0000000002";
+    shared.check_lock(path, "zk-ruby.SharedLocker or zk-ruby.ExclusiveLocker", Likely, members);
 }
 
 #[test]
-fn ruby_semaphore_does_not_say_who_waits() {
-    let semaphore = Drawn::tree("/_zksemaphore/s/sem0000000000 @1\n/_zksemaphore/s/sem0000000001 @2");
-    let stands = "sem0000000000 sem0000000001 |";
-    let lock = semaphore.is_lock("/_zksemaphore/s", "zk-ruby.Semaphore", Likely, stands);
+fn ruby_semaphore_has_no_known_waiters() {
+    let semaphore = LayoutTree::tree("/_zksemaphore/s/sem0000000000 @1\n/_zksemaphore/s/sem0000000001 @2");
+    let members = "sem0000000000 sem0000000001 |";
+    let lock = semaphore.check_lock("/_zksemaphore/s", "zk-ruby.Semaphore", Likely, members);
     assert_eq!((lock.capacity, lock.holders[0].state), (None, MemberState::Present));
 }
 
 #[test]
 fn ruby_election_and_queue() {
-    let election = Drawn::tree(
+    let election = LayoutTree::tree(
         "/_zkelection/e/ballot0000000000 @1
          /_zkelection/e/ballot0000000001 @2
          /_zkelection/e/leader_ack @1",
     );
-    let stands = "ballot0000000000 | ballot0000000001>ballot0000000000";
-    election.is_lock("/_zkelection/e", "zk-ruby.Election", Likely, stands);
-    let queue = Drawn::tree("/_zkqueues/q/message0000000000 = x\n/_zkqueues/q/message0000000001 = y");
-    queue.is_queue("/_zkqueues/q", "zk-ruby.MessageQueue", Likely, 2);
-    Drawn::tree("/log/message0000000000 = x").is_nothing();
+    let members = "ballot0000000000 | ballot0000000001>ballot0000000000";
+    election.check_lock("/_zkelection/e", "zk-ruby.Election", Likely, members);
+    let queue = LayoutTree::tree("/_zkqueues/q/message0000000000 = x\n/_zkqueues/q/message0000000001 = y");
+    queue.check_queue("/_zkqueues/q", "zk-ruby.MessageQueue", Likely, 2);
+    LayoutTree::tree("/log/message0000000000 = x").check_nothing_found();
 }
 
 #[test]
 fn php_lock_and_symfony_lock() {
-    let php = Drawn::tree("/l/lock-0000000000 @1\n/l/lock-0000000001 @2");
-    let stands = "lock-0000000000 | lock-0000000001>lock-0000000000";
-    php.is_lock("/l", "zookeeper-client.Lock or php-zookeeper-recipes.Lock", Likely, stands);
-    let symfony = Drawn::tree("/invoice @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=");
-    let lock = symfony.is_lock("/invoice", "symfony.ZookeeperStore", Likely, "invoice |");
-    assert_eq!(lock.holders[0].identity, None, "a token names nobody");
-    let two = Drawn::tree(
+    let php = LayoutTree::tree("/l/lock-0000000000 @1\n/l/lock-0000000001 @2");
+    let members = "lock-0000000000 | lock-0000000001>lock-0000000000";
+    php.check_lock("/l", "zookeeper-client.Lock or php-zookeeper-recipes.Lock", Likely, members);
+    let symfony = LayoutTree::tree("/invoice @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=");
+    let lock = symfony.check_lock("/invoice", "symfony.ZookeeperStore", Likely, "invoice |");
+    assert_eq!(lock.holders[0].identity, None, "the token is no name");
+    let two = LayoutTree::tree(
         "/s/a @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=
          /s/b @2 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
     );
@@ -216,15 +231,15 @@ fn php_lock_and_symfony_lock() {
 }
 
 #[test]
-fn master_of_the_example() {
+fn npm_zookeeper_master() {
     let tree = "/master @1 = client-7\n/workers/worker-0000000000 @1\n/tasks/task-0000000000 = x";
-    Drawn::tree(tree).is_lock("/master", "npm-zookeeper.Master", Likely, "master |");
-    Drawn::tree("/master @1 = client-7").is_nothing();
+    LayoutTree::tree(tree).check_lock("/master", "npm-zookeeper.Master", Likely, "master |");
+    LayoutTree::tree("/master @1 = client-7").check_nothing_found();
 }
 
 #[test]
-fn solr_election_with_two_of_one_number() {
-    let election = Drawn::tree(
+fn solr_election_with_equal_numbers() {
+    let election = LayoutTree::tree(
         "/overseer_elect/election/3-10.0.0.3:8983_solr-n_0000000001 @3
          /overseer_elect/election/1-10.0.0.1:8983_solr-n_0000000000 @1
          /overseer_elect/election/2-10.0.0.2:8983_solr-n_0000000001 @2
@@ -235,88 +250,89 @@ fn solr_election_with_two_of_one_number() {
         "2-10.0.0.2:8983_solr-n_0000000001",
         "3-10.0.0.3:8983_solr-n_0000000001",
     );
-    let stands = format!("{first} | {second}>{first} {third}>{second}");
-    let lock = election.is_lock("/overseer_elect/election", "solr.LeaderElector", Certain, &stands);
+    let members = format!("{first} | {second}>{first} {third}>{second}");
+    let lock = election.check_lock("/overseer_elect/election", "solr.LeaderElector", Certain, &members);
     assert_eq!(lock.holders[0].identity.as_deref(), Some("10.0.0.1:8983_solr"));
     assert!(lock.hands_off.is_some());
     let shard =
-        Drawn::tree("/collections/c/leader_elect/s1/election/1-n1:8983_solr-core_node3-n_0000000000 @1");
+        LayoutTree::tree("/collections/c/leader_elect/s1/election/1-n1:8983_solr-core_node3-n_0000000000 @1");
     let path = "/collections/c/leader_elect/s1/election";
-    let lock = shard.is_lock(path, "solr.LeaderElector", Certain, "1-n1:8983_solr-core_node3-n_0000000000 |");
+    let lock =
+        shard.check_lock(path, "solr.LeaderElector", Certain, "1-n1:8983_solr-core_node3-n_0000000000 |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("n1:8983_solr-core_node3"));
 }
 
 #[test]
 fn solr_queues() {
-    let state = Drawn::tree("/overseer/queue/qn-0000000000 = {}\n/overseer/queue/qn-0000000001 = {}");
-    state.is_queue("/overseer/queue", "solr.OverseerQueue", Certain, 2);
-    let tasks = Drawn::tree(
+    let state = LayoutTree::tree("/overseer/queue/qn-0000000000 = {}\n/overseer/queue/qn-0000000001 = {}");
+    state.check_queue("/overseer/queue", "solr.OverseerQueue", Certain, 2);
+    let tasks = LayoutTree::tree(
         "/overseer/collection-queue-work/qnr-0000000000 @1
          /overseer/collection-queue-work/qn-0000000000 = {}",
     );
-    tasks.is_queue("/overseer/collection-queue-work", "solr.OverseerTaskQueue", Certain, 1);
+    tasks.check_queue("/overseer/collection-queue-work", "solr.OverseerTaskQueue", Certain, 1);
 }
 
 #[test]
-fn yarn_fencing_lock_that_stayed() {
-    let tree = Drawn::tree("/rmstore/ZKRMStateRoot/RM_ZK_FENCING_LOCK");
+fn yarn_fencing_lock() {
+    let tree = LayoutTree::tree("/rmstore/ZKRMStateRoot/RM_ZK_FENCING_LOCK");
     let path = "/rmstore/ZKRMStateRoot/RM_ZK_FENCING_LOCK";
-    tree.is_lock(path, "yarn.ZKRMStateStore", Certain, "RM_ZK_FENCING_LOCK |");
+    tree.check_lock(path, "yarn.ZKRMStateStore", Certain, "RM_ZK_FENCING_LOCK |");
 }
 
 #[test]
 fn hive_locks_all_hold() {
-    let tree = Drawn::tree(
+    let tree = LayoutTree::tree(
         "/hive_zookeeper_namespace/db/t/ds=1
          /hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000000 = hive_1:1795473142000:IMPLICIT:select * from t:10.0.0.5
          /hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000001 @2 = hive_2:1795473143000:IMPLICIT:select 1:10.0.0.6",
     );
-    let stands = "LOCK-SHARED-0000000000 LOCK-SHARED-0000000001 |";
+    let members = "LOCK-SHARED-0000000000 LOCK-SHARED-0000000001 |";
     let lock =
-        tree.is_lock("/hive_zookeeper_namespace/db/t", "hive.ZooKeeperHiveLockManager", Certain, stands);
+        tree.check_lock("/hive_zookeeper_namespace/db/t", "hive.ZooKeeperHiveLockManager", Certain, members);
     assert_eq!(lock.kind, LockKind::ReadWrite);
-    assert_eq!(lock.holders[0].session, None, "it outlives its server");
+    assert_eq!(lock.holders[0].session, None, "it is persistent");
     let identity = "10.0.0.5, query hive_1 (IMPLICIT): select * from t";
     assert_eq!(lock.holders[0].identity.as_deref(), Some(identity));
 }
 
 #[test]
 fn hbase_table_lock_master_and_servers() {
-    let table = Drawn::tree(
+    let table = LayoutTree::tree(
         "/hbase/table-lock/t/read-0000000000 @1
          /hbase/table-lock/t/write-0000000001 @2",
     );
-    let stands = "read-0000000000 | write-0000000001>read-0000000000";
-    table.is_lock("/hbase/table-lock/t", "hbase.TableLockManager", Certain, stands);
-    let master = Drawn::tree("/hbase/master @1\n/hbase/hbaseid = x");
-    master.is_lock("/hbase/master", "hbase.ActiveMasterManager", Certain, "master |");
-    let servers = Drawn::tree("/hbase/hbaseid = x\n/hbase/rs/host-1,16020,1795473142000 @1");
-    servers.is_lock("/hbase/rs", "hbase.RegionServers", Certain, "host-1,16020,1795473142000 |");
+    let members = "read-0000000000 | write-0000000001>read-0000000000";
+    table.check_lock("/hbase/table-lock/t", "hbase.TableLockManager", Certain, members);
+    let master = LayoutTree::tree("/hbase/master @1\n/hbase/hbaseid = x");
+    master.check_lock("/hbase/master", "hbase.ActiveMasterManager", Certain, "master |");
+    let servers = LayoutTree::tree("/hbase/hbaseid = x\n/hbase/rs/host-1,16020,1795473142000 @1");
+    servers.check_lock("/hbase/rs", "hbase.RegionServers", Certain, "host-1,16020,1795473142000 |");
 }
 
 #[test]
 fn kafka_controller_and_brokers() {
-    let controller = Drawn::tree(
+    let controller = LayoutTree::tree(
         r#"/kafka/controller @1 = {"version":1,"brokerid":7,"timestamp":"1795473142000"}
            /kafka/controller_epoch = 3
            /kafka/config/changes/config_change_0000000000 = {"version":2}
            /kafka/config/changes/config_change_0000000001 = {"version":2}"#,
     );
-    let lock = controller.is_lock("/kafka/controller", "kafka.Controller", Certain, "controller |");
+    let lock = controller.check_lock("/kafka/controller", "kafka.Controller", Certain, "controller |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("broker 7"));
-    let brokers = Drawn::tree(r#"/brokers/ids/7 @1 = {"host":"kafka-7","port":9092}"#);
-    let lock = brokers.is_lock("/brokers/ids", "kafka.Brokers", Certain, "7 |");
+    let brokers = LayoutTree::tree(r#"/brokers/ids/7 @1 = {"host":"kafka-7","port":9092}"#);
+    let lock = brokers.check_lock("/brokers/ids", "kafka.Brokers", Certain, "7 |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("7 (kafka-7:9092)"));
 }
 
 #[test]
 fn mesos_master() {
-    let tree = Drawn::tree(
+    let tree = LayoutTree::tree(
         r#"/mesos/json.info_0000000003 @2 = {"hostname":"m2","pid":"master@10.0.0.2:5050"}
            /mesos/json.info_0000000001 @1 = {"hostname":"m1","pid":"master@10.0.0.1:5050"}
            /mesos/log_replicas/0000000000 @1"#,
     );
-    // The replicas of its log are members, and its masters are beside their directory.
+    // The replicas of its log are members, not contenders.
     let locks = tree.locks();
     assert_eq!(locks.len(), 1);
     assert_eq!(locks[0].recipe.to_string(), "mesos.MasterContender");
@@ -325,24 +341,24 @@ fn mesos_master() {
 }
 
 #[test]
-fn what_any_program_may_have_named_so_is_likely() {
-    let info = Drawn::tree("/app/cache/info_0000000000 @1\n/app/cache/info_0000000001 @2");
-    let stands = "info_0000000000 | info_0000000001>info_0000000000";
-    assert_eq!(info.is_lock("/app/cache", "mesos.MasterContender", Likely, stands).hands_off, None);
-    let master = Drawn::tree("/app/cache/info_0000000000 @1 = master@10.0.0.1:5050");
+fn ambiguous_names_are_likely() {
+    let info = LayoutTree::tree("/app/cache/info_0000000000 @1\n/app/cache/info_0000000001 @2");
+    let members = "info_0000000000 | info_0000000001>info_0000000000";
+    assert_eq!(info.check_lock("/app/cache", "mesos.MasterContender", Likely, members).hands_off, None);
+    let master = LayoutTree::tree("/app/cache/info_0000000000 @1 = master@10.0.0.1:5050");
     assert!(
         master
-            .is_lock("/app/cache", "mesos.MasterContender", Certain, "info_0000000000 |")
+            .check_lock("/app/cache", "mesos.MasterContender", Certain, "info_0000000000 |")
             .hands_off
             .is_some()
     );
-    let candidates = Drawn::tree("/app/nodes/n_0000000000 @1\n/app/nodes/n_0000000001 @2");
+    let candidates = LayoutTree::tree("/app/nodes/n_0000000000 @1\n/app/nodes/n_0000000001 @2");
     let names = "zookeeper.LeaderElectionSupport or zookeeper-docs.LeaderElection";
-    candidates.is_lock("/app/nodes", names, Likely, "n_0000000000 | n_0000000001>n_0000000000");
+    candidates.check_lock("/app/nodes", names, Likely, "n_0000000000 | n_0000000001>n_0000000000");
 }
 
 #[test]
-fn systems_that_use_curator_are_named_with_it() {
+fn systems_with_curator_name_both() {
     for (path, recipe) in [
         ("/storm/leader-lock", "storm.LeaderElector or curator.LeaderLatch"),
         ("/flink/default/latch", "flink.LeaderElection or curator.LeaderLatch"),
@@ -352,8 +368,8 @@ fn systems_that_use_curator_are_named_with_it() {
         ("/spark/leader_election", "spark.LeaderElection or curator.LeaderLatch"),
     ] {
         let tree = format!("{path}/_c_{{a}}-latch-0000000000 @1 = host-1:6627\n/storm/supervisors\n");
-        let tree = Drawn::tree(&tree);
-        let lock = tree.is_lock(path, recipe, Certain, "_c_{a}-latch-0000000000 |");
+        let tree = LayoutTree::tree(&tree);
+        let lock = tree.check_lock(path, recipe, Certain, "_c_{a}-latch-0000000000 |");
         assert_eq!((lock.kind, lock.hands_off.is_some()), (LockKind::Election, true), "{path}");
     }
     for (path, kind, recipe) in [
@@ -361,119 +377,125 @@ fn systems_that_use_curator_are_named_with_it() {
         ("/oozie/locks/job-1", "lock-", "oozie.ZKLocksService or curator.InterProcessMutex"),
         ("/oozie/locks/job-1", "__WRIT__", "oozie.ZKLocksService or curator.InterProcessReadWriteLock"),
     ] {
-        let tree = Drawn::tree(&format!("{path}/_c_{{a}}-{kind}0000000000 @1"));
-        let lock = tree.is_lock(path, recipe, Certain, &format!("_c_{{a}}-{kind}0000000000 |"));
+        let tree = LayoutTree::tree(&format!("{path}/_c_{{a}}-{kind}0000000000 @1"));
+        let lock = tree.check_lock(path, recipe, Certain, &format!("_c_{{a}}-{kind}0000000000 |"));
         assert!(lock.hands_off.is_some(), "{path}");
     }
-    // Another's names that only look like a system's.
-    let shop = Drawn::tree("/shop/leader-lock/_c_{a}-latch-0000000000 @1");
+    // Other programs use similar names.
+    let shop = LayoutTree::tree("/shop/leader-lock/_c_{a}-latch-0000000000 @1");
     let names = "storm.LeaderElector or curator.LeaderLatch";
-    let lock = shop.is_lock("/shop/leader-lock", names, Likely, "_c_{a}-latch-0000000000 |");
+    let lock = shop.check_lock("/shop/leader-lock", names, Likely, "_c_{a}-latch-0000000000 |");
     assert_eq!(lock.hands_off, None);
-    let unified = Drawn::tree("/unified/leaders/x/_c_{a}-lock-0000000000 @1");
+    let unified = LayoutTree::tree("/unified/leaders/x/_c_{a}-lock-0000000000 @1");
     let names = "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
-    unified.is_lock("/unified/leaders/x", names, Certain, "_c_{a}-lock-0000000000 |");
-    let plain = Drawn::tree("/app/leader/_c_{a}-latch-0000000000 @1");
+    unified.check_lock("/unified/leaders/x", names, Certain, "_c_{a}-lock-0000000000 |");
+    let plain = LayoutTree::tree("/app/leader/_c_{a}-latch-0000000000 @1");
     let names = "curator.LeaderLatch or zookeeper-client.Lock";
-    assert_eq!(plain.is_lock("/app/leader", names, Certain, "_c_{a}-latch-0000000000 |").hands_off, None);
+    assert_eq!(plain.check_lock("/app/leader", names, Certain, "_c_{a}-latch-0000000000 |").hands_off, None);
 }
 
 #[test]
 fn bookkeeper_auditor_and_locks_on_ledgers() {
     let base = "/ledgers/underreplication";
-    let auditor = Drawn::tree(
+    let auditor = LayoutTree::tree(
         "/ledgers/underreplication/auditorelection/V_0000000000 @1 = bookieId: \"10.0.0.1:3181\"
          /ledgers/underreplication/auditorelection/V_0000000001 @2",
     );
     let path = format!("{base}/auditorelection");
-    auditor.is_lock(&path, "bookkeeper.AuditorElector", Certain, "V_0000000000 | V_0000000001>V_0000000000");
-    let locks = Drawn::tree(
+    auditor.check_lock(
+        &path,
+        "bookkeeper.AuditorElector",
+        Certain,
+        "V_0000000000 | V_0000000001>V_0000000000",
+    );
+    let locks = LayoutTree::tree(
         "/ledgers/underreplication/ledgers/0000/0000/0000/0000/urL0000000123
          /ledgers/underreplication/locks/urL9000000123 @1
          /ledgers/underreplication/locks/urL0000000123 @2",
     );
     let path = format!("{base}/locks");
     let lock =
-        locks.is_lock(&path, "bookkeeper.UnderreplicationLocks", Certain, "urL9000000123 urL0000000123 |");
-    assert_eq!(lock.holders[0].sequence, None, "it is the id of a ledger");
+        locks.check_lock(&path, "bookkeeper.UnderreplicationLocks", Certain, "urL9000000123 urL0000000123 |");
+    assert_eq!(lock.holders[0].sequence, None, "the number is the id of a ledger");
 }
 
 #[test]
 fn pulsar_accumulo_vitess_and_helix() {
-    let pulsar = Drawn::tree(r#"/loadbalance/leader @1 = {"serviceUrl":"http://broker-1:8080"}"#);
-    let lock = pulsar.is_lock("/loadbalance/leader", "pulsar.LeaderElectionService", Certain, "leader |");
+    let pulsar = LayoutTree::tree(r#"/loadbalance/leader @1 = {"serviceUrl":"http://broker-1:8080"}"#);
+    let lock = pulsar.check_lock("/loadbalance/leader", "pulsar.LeaderElectionService", Certain, "leader |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("http://broker-1:8080"));
-    let accumulo = Drawn::tree(
+    let accumulo = LayoutTree::tree(
         "/accumulo/i/managers/lock/zlock#{a}#0000000000 @1
          /accumulo/i/managers/lock/zlock#{b}#0000000001 @2",
     );
-    let stands = "zlock#{a}#0000000000 | zlock#{b}#0000000001>zlock#{a}#0000000000";
-    accumulo.is_lock("/accumulo/i/managers/lock", "accumulo.ServiceLock", Certain, stands);
-    let vitess = Drawn::tree(
+    let members = "zlock#{a}#0000000000 | zlock#{b}#0000000001>zlock#{a}#0000000000";
+    accumulo.check_lock("/accumulo/i/managers/lock", "accumulo.ServiceLock", Certain, members);
+    let vitess = LayoutTree::tree(
         r#"/vitess/global/keyspaces/k/locks/0000000000 @1 = {"Action":"Reshard","HostName":"h","UserName":"u"}"#,
     );
     let path = "/vitess/global/keyspaces/k/locks";
-    let lock = vitess.is_lock(path, "vitess.Lock", Certain, "0000000000 |");
+    let lock = vitess.check_lock(path, "vitess.Lock", Certain, "0000000000 |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("u@h"));
-    let helix = Drawn::tree(r#"/pinot/CONTROLLER/LEADER @1 = {"id":"ctrl-1_9000"}"#);
-    helix.is_lock("/pinot/CONTROLLER/LEADER", "helix.Controller", Certain, "LEADER |");
-    let instances = Drawn::tree("/pinot/LIVEINSTANCES/Server_1 @1");
-    instances.is_lock("/pinot/LIVEINSTANCES", "helix.LiveInstances", Certain, "Server_1 |");
+    let helix = LayoutTree::tree(r#"/pinot/CONTROLLER/LEADER @1 = {"id":"ctrl-1_9000"}"#);
+    helix.check_lock("/pinot/CONTROLLER/LEADER", "helix.Controller", Certain, "LEADER |");
+    let instances = LayoutTree::tree("/pinot/LIVEINSTANCES/Server_1 @1");
+    instances.check_lock("/pinot/LIVEINSTANCES", "helix.LiveInstances", Certain, "Server_1 |");
 }
 
 #[test]
 fn dubbo_registry_is_a_group() {
-    let tree = Drawn::tree("/dubbo/com.x.Orders/providers/dubbo%3A%2F%2F10.0.0.1%3A20880 @1");
+    let tree = LayoutTree::tree("/dubbo/com.x.Orders/providers/dubbo%3A%2F%2F10.0.0.1%3A20880 @1");
     let path = "/dubbo/com.x.Orders/providers";
-    let lock = tree.is_lock(path, "dubbo.Registry", Certain, "dubbo%3A%2F%2F10.0.0.1%3A20880 |");
+    let lock = tree.check_lock(path, "dubbo.Registry", Certain, "dubbo%3A%2F%2F10.0.0.1%3A20880 |");
     assert_eq!(lock.kind, LockKind::Group);
 }
 
 #[test]
-fn a_delay_that_is_long_past_does_not_make_ids_of_the_times() {
+fn old_delay_does_not_turn_times_into_ids() {
     let framed = "= \u{0}\u{1}\u{0}\u{1}\u{1}\u{0}\u{0}\u{0}\u{1}x\u{2}";
     let queue = |fields: [&str; 2]| {
         let items = fields
             .iter()
             .enumerate()
             .map(|(number, field)| format!("/q/queue-|{field}|{number:010} {framed}"));
-        Drawn::tree(&items.collect::<Vec<_>>().join("\n"))
+        LayoutTree::tree(&items.collect::<Vec<_>>().join("\n"))
     };
     let delay = queue(["19A00000000", "00001388"]);
-    delay.is_queue("/q", "curator.DistributedDelayQueue", Certain, 2);
-    let items = project::items(&delay.0, &crate::built::at("/q"), 0, 9).unwrap();
+    delay.check_queue("/q", "curator.DistributedDelayQueue", Certain, 2);
+    let items = views::items(&delay.0, &crate::fixture_tree::at("/q"), 0, 9).unwrap();
     let due: Vec<_> = items.iter().map(|item| item.not_before.unwrap().0).collect();
-    assert_eq!(due, [5_000, 0x19A_0000_0000], "the one that is due is taken first");
-    queue(["DEADBEEF", "00001388"]).is_queue("/q", "curator.DistributedIdQueue", Certain, 2);
-    queue(["19A00000000", "order"]).is_queue("/q", "curator.DistributedIdQueue", Certain, 2);
+    assert_eq!(due, [5_000, 0x19A_0000_0000], "the due item is taken first");
+    queue(["DEADBEEF", "00001388"]).check_queue("/q", "curator.DistributedIdQueue", Certain, 2);
+    queue(["19A00000000", "order"]).check_queue("/q", "curator.DistributedIdQueue", Certain, 2);
 }
 
 #[test]
-fn curator_shard_of_a_queue() {
-    let queue =
-        Drawn::tree("/q/queue-{a}/queue-0000000000 = \u{0}\u{1}\u{0}\u{1}\u{1}\u{0}\u{0}\u{0}\u{1}x\u{2}");
+fn curator_queue_shard() {
+    let queue = LayoutTree::tree(
+        "/q/queue-{a}/queue-0000000000 = \u{0}\u{1}\u{0}\u{1}\u{1}\u{0}\u{0}\u{0}\u{1}x\u{2}",
+    );
     let path = "/q/queue-129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5";
-    queue.is_queue(path, "curator.QueueSharder or curator.DistributedQueue", Certain, 1);
+    queue.check_queue(path, "curator.QueueSharder or curator.DistributedQueue", Certain, 1);
 }
 
 #[test]
-fn hand_written_locks_are_likely_by_what_a_name_says() {
-    let lock = Drawn::tree("/jobs/writelock_0000000000 @1\n/jobs/writelock_0000000001 @2");
-    let stands = "writelock_0000000000 | writelock_0000000001>writelock_0000000000";
-    lock.is_lock("/jobs", "zookeeper-docs.Lock", Likely, stands);
-    let bare = Drawn::tree("/app/locks/orders/0000000000 @1");
-    bare.is_lock("/app/locks/orders", "zookeeper-docs.Lock", Likely, "0000000000 |");
-    let election = Drawn::tree("/app/leader/guid-7-0000000000 @1");
-    election.is_lock("/app/leader", "zookeeper-docs.LeaderElection", Likely, "guid-7-0000000000 |");
-    let shared = Drawn::tree("/l/read-0000000000 @1\n/l/write-0000000001 @2");
-    let stands = "read-0000000000 | write-0000000001>read-0000000000";
-    shared.is_lock("/l", "zookeeper-docs.SharedLock", Likely, stands);
+fn hand_written_locks_are_recognised_by_name() {
+    let lock = LayoutTree::tree("/jobs/writelock_0000000000 @1\n/jobs/writelock_0000000001 @2");
+    let members = "writelock_0000000000 | writelock_0000000001>writelock_0000000000";
+    lock.check_lock("/jobs", "zookeeper-docs.Lock", Likely, members);
+    let bare = LayoutTree::tree("/app/locks/orders/0000000000 @1");
+    bare.check_lock("/app/locks/orders", "zookeeper-docs.Lock", Likely, "0000000000 |");
+    let election = LayoutTree::tree("/app/leader/guid-7-0000000000 @1");
+    election.check_lock("/app/leader", "zookeeper-docs.LeaderElection", Likely, "guid-7-0000000000 |");
+    let shared = LayoutTree::tree("/l/read-0000000000 @1\n/l/write-0000000001 @2");
+    let members = "read-0000000000 | write-0000000001>read-0000000000";
+    shared.check_lock("/l", "zookeeper-docs.SharedLock", Likely, members);
 }
 
 #[test]
-fn a_sequence_that_is_no_lock_is_not_shown_as_one() {
+fn unrelated_sequences_are_no_lock() {
     for tree in [
-        // Kafka, Debezium, Mesos, any application's log: persistent, or without a word of locks.
+        // Logs of Kafka, Debezium, Mesos and applications are persistent, or their names do not mention a lock.
         "/config/changes/config_change_0000000000 = {}\n/config/changes/config_change_0000000001 = {}",
         "/app/log/record-0000000000 = x\n/app/log/record-0000000001 = y",
         "/app/locks/lock-0000000000 = x",
@@ -487,15 +509,15 @@ fn a_sequence_that_is_no_lock_is_not_shown_as_one() {
         // ClickHouse's blocks.
         "/ch/temp/abandonable_lock-0000000000 @1",
         "/ch/block_numbers/202601/block-0000000000 @1",
-        // A lock directory with something else in it.
+        // A lock directory with a foreign child.
         "/locks/x/0000000000 @1\n/locks/x/config",
-        // BookKeeper's queue of ledgers, whose digits are ids.
+        // BookKeeper's ledgers, whose digits are ids.
         "/ledgers/underreplication/ledgers/0000/0000/0000/0000/urL0000000123",
-        // One service, however many its znodes are.
+        // Several znodes of one session.
         "/services/orders/a @1\n/services/orders/b @1",
-        // A znode like a system's own, without what is around it.
+        // Znodes named like those of systems, without the expected siblings.
         "/x/controller @1\n/x/leader @1\n/x/master @1\n/x/sub/y",
     ] {
-        Drawn::tree(tree).is_nothing();
+        LayoutTree::tree(tree).check_nothing_found();
     }
 }

@@ -1,23 +1,29 @@
-//! The model's tests: recorded trees, laws on arbitrary trees, plans.
+//! Tests of the model with recorded, handmade and arbitrary trees.
 
-mod built;
+mod acl_plans;
 mod candidates;
+mod children;
 mod dead_letters;
 mod declared;
-mod drawn;
 mod findings;
+mod fixture_tree;
 mod fixtures;
-mod foreign;
-mod growth;
+mod foreign_children;
 mod holder_check;
-mod hostile;
-mod items;
-mod ladder;
-mod laws;
+mod hostile_input;
+mod item_plans;
+mod layout_tree;
 mod layouts;
-mod plans;
-mod rates;
+mod lock_plans;
+mod properties;
+mod queue_rates;
 mod recorded;
-mod returns;
-mod waits;
+mod recorder;
+mod remedies;
+mod restricted;
+mod returning_items;
+mod search;
+mod tree_builder;
+mod wait_graph;
 mod watches;
+mod znode_plans;

@@ -1,4 +1,4 @@
-//! Recorded trees as revisions.
+//! Recordings of real ZooKeeper trees.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -7,14 +7,14 @@ use std::sync::Arc;
 use base64::Engine as _;
 use serde_json::Value;
 use zooscope_model::{Record, Revision, Tree};
-use zooscope_protocol::{ClusterInfo, RevisionId, Stat, Status, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Stat, Timestamp, ZnodePath, Zxid};
 
-/// A recorded tree and what its clients said of themselves.
+/// A recorded tree with the reports of its clients.
 #[derive(Debug)]
 pub(crate) struct Recorded {
     /// The tree as the first live revision.
     pub(crate) revision: Revision,
-    /// What the clients said.
+    /// The reports of the clients.
     pub(crate) expected: Value,
 }
 
@@ -24,14 +24,14 @@ impl Recorded {
         Self::read(&format!("trees/{name}.json"))
     }
 
-    /// A recording of what is no lock and no work queue.
+    /// A recording without a lock or queue that clients use.
     pub(crate) fn not_lock(name: &str) -> Self {
         Self::read(&format!("not-locks/{name}.json"))
     }
 
-    /// The recording of this name, of a recipe or not.
+    /// A recording of either kind.
     pub(crate) fn named(name: &str) -> Self {
-        if folder_of().join(format!("trees/{name}.json")).exists() {
+        if fixtures().join(format!("trees/{name}.json")).exists() {
             Self::tree(name)
         } else {
             Self::not_lock(name)
@@ -40,13 +40,13 @@ impl Recorded {
 
     /// The names of all recordings.
     pub(crate) fn files() -> Vec<String> {
-        let folders = ["trees", "not-locks"].map(|folder| folder_of().join(folder));
+        let folders = ["trees", "not-locks"].map(|folder| fixtures().join(folder));
         let files = folders.iter().flat_map(|folder| std::fs::read_dir(folder).unwrap());
         files.map(|file| file.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned()).collect()
     }
 
     fn read(file: &str) -> Self {
-        let text = std::fs::read_to_string(folder_of().join(file)).unwrap();
+        let text = std::fs::read_to_string(fixtures().join(file)).unwrap();
         let recording: Value = serde_json::from_str(&text).unwrap();
         let mut nodes: Vec<(ZnodePath, Record)> = recording["nodes"]
             .as_array()
@@ -68,11 +68,12 @@ impl Recorded {
             tree.put(&path, record);
         }
         let at = Timestamp(recording["captured_ms"].as_i64().unwrap());
-        let revision = Revision::first(info(Status::Scanning), at).next(tree, info(Status::Live), at);
+        let revision =
+            Revision::first(info(ClusterStatus::Scanning), at).next(tree, info(ClusterStatus::Live), at);
         Self { revision, expected: recording["expect"].clone() }
     }
 
-    /// These and no others are expected, in whatever order the clients told them.
+    /// Checks that exactly these paths are expected, in any order.
     #[track_caller]
     pub(crate) fn expects(&self, key: &str, found: &[&ZnodePath]) {
         let expected: BTreeSet<&str> = self.texts(key).into_iter().collect();
@@ -80,13 +81,13 @@ impl Recorded {
         assert_eq!(found, expected, "{key}");
     }
 
-    /// These are expected in this order.
+    /// Checks that these paths are expected in this order.
     #[track_caller]
     pub(crate) fn expects_in_order(&self, key: &str, found: &[&ZnodePath]) {
         assert_eq!(found.iter().map(|path| path.as_str()).collect::<Vec<_>>(), self.texts(key), "{key}");
     }
 
-    /// These texts are expected in this order.
+    /// Checks that these texts are expected in this order.
     #[track_caller]
     pub(crate) fn expects_texts(&self, key: &str, found: &[String]) {
         assert_eq!(found, self.texts(key), "{key}");
@@ -97,24 +98,11 @@ impl Recorded {
     }
 }
 
-/// A cluster in this status.
-pub(crate) fn info(status: Status) -> ClusterInfo {
-    ClusterInfo {
-        name: "recorded".to_owned(),
-        connect: "127.0.0.1:2181".to_owned(),
-        status,
-        server_version: None,
-        session: None,
-        znodes: 0,
-        expected: 0,
-        revision: RevisionId(0),
-        since: Timestamp(0),
-        error: None,
-        environment: zooscope_protocol::Environment::default(),
-    }
+pub(crate) fn info(status: ClusterStatus) -> ClusterInfo {
+    ClusterInfo { name: "recorded".to_owned(), status, ..ClusterInfo::default() }
 }
 
-fn folder_of() -> PathBuf {
+fn fixtures() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures")
 }
 

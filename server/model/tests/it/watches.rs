@@ -1,199 +1,203 @@
-//! What the servers' watches tell of a lock, and what a roster that is older than the tree does not.
+//! Findings from the servers' watches, also if a report is older than the tree.
 
 use std::sync::Arc;
 
-use zooscope_model::{Revision, Roster};
+use zooscope_model::{Revision, SessionReport};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{SessionId, Severity};
 
-use crate::built::{Built, at, guid, hex, watches};
 use crate::declared::{declaration, declarations};
-use crate::findings::{all, child, one, told};
+use crate::findings::{expect, find, findings, nth_child};
+use crate::fixture_tree::{TestTree, at, guid, hex, watches};
 
-/// The revision with two answers of the servers, a few seconds apart.
-fn polled(revision: &Revision, rosters: [Roster; 2]) -> Revision {
-    rosters.into_iter().fold(revision.with_roster(Arc::default(), revision.at), |now, roster| {
-        let at = roster.at;
-        now.with_roster(Arc::new(roster), at)
+/// The revision after two reports of the servers, a few seconds apart.
+fn with_reports(revision: &Revision, reports: [SessionReport; 2]) -> Revision {
+    reports.into_iter().fold(revision.with_session_report(Arc::default(), revision.at), |now, report| {
+        let at = report.at;
+        now.with_session_report(Arc::new(report), at)
     })
 }
 
-/// The same answer twice.
-fn twice(revision: &Revision, lock: &str, watched: &[(&str, &[i64])]) -> Revision {
-    polled(revision, [2, 5].map(|seconds| watches(revision, lock, seconds, watched)))
+/// The revision after two equal reports.
+fn with_same_reports(revision: &Revision, lock: &str, watched: &[(&str, &[i64])]) -> Revision {
+    with_reports(revision, [2, 5].map(|seconds| watches(revision, lock, seconds, watched)))
 }
 
 #[test]
-fn a_waiter_that_watches_nothing_never_wakes() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2, 3]);
-    let now = built.revision();
-    let (first, second) = (child(&built, "/l", 0), child(&built, "/l", 1));
+fn waiter_without_watch_never_wakes() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2, 3]);
+    let now = zk.revision();
+    let (first, second) = (nth_child(&zk, "/l", 0), nth_child(&zk, "/l", 1));
     let healthy: &[(&str, &[i64])] = &[(&first, &[2]), (&second, &[3])];
-    assert_eq!(all(&twice(&now, "/l", healthy)), []);
+    assert_eq!(findings(&with_same_reports(&now, "/l", healthy)), []);
     let silent: &[(&str, &[i64])] = &[(&first, &[2])];
-    let finding = told(&twice(&now, "/l", silent), "never_wakes");
-    assert_eq!((finding.severity, finding.members), (Severity::Critical, vec![at(&child(&built, "/l", 2))]));
+    let finding = expect(&with_same_reports(&now, "/l", silent), "never_wakes");
+    assert_eq!((finding.severity, finding.members), (Severity::Critical, vec![at(&nth_child(&zk, "/l", 2))]));
 
-    let once = polled(&now, [watches(&now, "/l", 2, healthy), watches(&now, "/l", 5, silent)]);
-    assert_eq!(all(&once), [], "one answer may be a moment's");
+    let once = with_reports(&now, [watches(&now, "/l", 2, healthy), watches(&now, "/l", 5, silent)]);
+    assert_eq!(findings(&once), [], "one report is not enough");
     let partial = [2, 5].map(|seconds| {
-        let mut roster = watches(&now, "/l", seconds, silent);
-        roster.watches.values_mut().for_each(|told| told.complete = false);
-        roster
+        let mut report = watches(&now, "/l", seconds, silent);
+        report.watches.values_mut().for_each(|watches| watches.complete = false);
+        report
     });
-    assert_eq!(all(&polled(&now, partial)), [], "a server that did not answer may know more");
+    assert_eq!(findings(&with_reports(&now, partial)), [], "a server has not reported");
 }
 
 #[test]
-fn what_wakes_the_waiters_of_a_declared_lock_is_not_known() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2, 3]);
+fn declared_lock_has_no_silent_waiters() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2, 3]);
     let ours = declaration("ours", "/l", DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
-    let now = built.revision();
+    let now = zk.revision();
     let declared = now.with_declarations(declarations([ours]), now.at);
-    let silent = child(&built, "/l", 0);
+    let silent = nth_child(&zk, "/l", 0);
     let silent: &[(&str, &[i64])] = &[(&silent, &[2])];
-    told(&twice(&now, "/l", silent), "never_wakes");
-    assert_eq!(all(&twice(&declared, "/l", silent)), []);
+    expect(&with_same_reports(&now, "/l", silent), "never_wakes");
+    assert_eq!(findings(&with_same_reports(&declared, "/l", silent)), []);
 }
 
 #[test]
-fn a_waiter_whose_predecessor_is_gone_is_told() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2]);
-    let gone = format!("/l/{}__lock__0000000000", hex(4_711));
-    let now = twice(&built.revision(), "/l", &[(&gone, &[2])]);
-    assert!(told(&now, "predecessor_gone").sentence.contains(&hex(4_711)));
+fn waiter_of_deleted_predecessor_is_reported() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2]);
+    let deleted = format!("/l/{}__lock__0000000000", hex(4_711));
+    let now = with_same_reports(&zk.revision(), "/l", &[(&deleted, &[2])]);
+    assert!(expect(&now, "predecessor_gone").sentence.contains(&hex(4_711)));
 }
 
 #[test]
-fn a_reader_that_watches_a_writer_behind_it_is_told() {
-    let mut built = Built::default();
-    let name = |kind: &str, place: u32| format!("/l/{}__{kind}__{place:010}", hex(place + 1));
-    built.own(&name("lock", 0), 1);
-    built.own(&name("rlock", 1), 2);
-    built.own(&name("lock", 2), 3);
-    let now = built.revision();
+fn reader_that_watches_later_writer_is_reported() {
+    let mut zk = TestTree::default();
+    let name = |kind: &str, number: u32| format!("/l/{}__{kind}__{number:010}", hex(number + 1));
+    zk.ephemeral(&name("lock", 0), 1);
+    zk.ephemeral(&name("rlock", 1), 2);
+    zk.ephemeral(&name("lock", 2), 3);
+    let now = zk.revision();
     let (writer, reader, later) = (name("lock", 0), name("rlock", 1), name("lock", 2));
-    assert_eq!(all(&twice(&now, "/l", &[(&writer, &[2]), (&reader, &[3])])), []);
-    let stuck = twice(&now, "/l", &[(&later, &[2]), (&reader, &[3])]);
-    assert!(told(&stuck, "watches_later").sentence.contains("kazoo before 2.9"));
+    assert_eq!(findings(&with_same_reports(&now, "/l", &[(&writer, &[2]), (&reader, &[3])])), []);
+    let stuck = with_same_reports(&now, "/l", &[(&later, &[2]), (&reader, &[3])]);
+    assert!(expect(&stuck, "watches_later").sentence.contains("kazoo before 2.9"));
 }
 
 #[test]
-fn a_session_that_watches_and_has_no_znode_is_a_phantom() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2]);
-    let now = built.revision();
-    let first = child(&built, "/l", 0);
+fn watching_session_without_znode_is_reported() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2]);
+    let now = zk.revision();
+    let first = nth_child(&zk, "/l", 0);
     let watched: &[(&str, &[i64])] = &[(&first, &[2, 9])];
-    let finding = told(&twice(&now, "/l", watched), "phantom_waiter");
+    let finding = expect(&with_same_reports(&now, "/l", watched), "phantom_waiter");
     assert!(finding.sentence.contains(&SessionId(9).to_string()));
     assert_eq!(finding.severity, Severity::Info);
-    assert!(finding.sentence.contains("most likely it gave up after a time-out"), "{}", finding.sentence);
-    let once = polled(&now, [watches(&now, "/l", 2, &[(&first, &[2])]), watches(&now, "/l", 5, watched)]);
-    assert_eq!(one(&once, "phantom_waiter"), None);
+    assert!(
+        finding.sentence.contains("Most likely it stopped waiting after a timeout"),
+        "{}",
+        finding.sentence
+    );
+    let once =
+        with_reports(&now, [watches(&now, "/l", 2, &[(&first, &[2])]), watches(&now, "/l", 5, watched)]);
+    assert_eq!(find(&once, "phantom_waiter"), None);
 }
 
 #[test]
-fn many_that_watch_one_znode_are_a_herd() {
-    let mut built = Built::default();
+fn many_watches_of_one_znode_are_reported() {
+    let mut zk = TestTree::default();
     let sessions: Vec<i64> = (1..=40).collect();
-    built.kazoo("/l", &sessions);
-    let now = built.revision();
-    let first = child(&built, "/l", 0);
-    let herd = |count: usize| one(&twice(&now, "/l", &[(&first, &sessions[1..=count])]), "herd");
+    zk.kazoo("/l", &sessions);
+    let now = zk.revision();
+    let first = nth_child(&zk, "/l", 0);
+    let herd = |count: usize| find(&with_same_reports(&now, "/l", &[(&first, &sessions[1..=count])]), "herd");
     assert_eq!(herd(10), None);
     assert!(herd(30).unwrap().sentence.starts_with("30 sessions watch "));
 }
 
-/// The contenders' names in the order in which they came.
-fn named(built: &Built, directory: &str, places: usize) -> Vec<String> {
-    (0..places).map(|place| child(built, directory, place)).collect()
+/// The paths of the first children, by the order of creation.
+fn children(zk: &TestTree, directory: &str, count: usize) -> Vec<String> {
+    (0..count).map(|index| nth_child(zk, directory, index)).collect()
 }
 
 #[test]
-fn a_waiter_whose_predecessor_left_since_the_servers_were_asked_is_not_suspect() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2, 3]);
-    let [first, second, third] = named(&built, "/l", 3).try_into().unwrap();
-    let now = twice(&built.revision(), "/l", &[(&first, &[2]), (&second, &[3])]);
-    assert_eq!(all(&now), []);
-    // Session 2 times out. Session 3 wakes and watches the first; the servers are asked five seconds later.
-    built.delete(&second);
-    let after = built.after(&now);
-    assert_eq!(all(&after), []);
-    // One answer that was on its way when it left is not enough, and the next tells what session 3 watches now.
-    let late = after.with_roster(Arc::new(watches(&after, "/l", 8, &[(&second, &[3])])), after.at);
-    assert_eq!(all(&late), []);
-    let told = late.with_roster(Arc::new(watches(&late, "/l", 13, &[(&first, &[3])])), late.at);
-    assert_eq!((all(&told), one(&told, "never_wakes")), (vec![], None));
-    assert!(third.starts_with("/l/"));
+fn predecessor_that_just_left_is_no_problem() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2, 3]);
+    let [first, second] = children(&zk, "/l", 2).try_into().unwrap();
+    let now = with_same_reports(&zk.revision(), "/l", &[(&first, &[2]), (&second, &[3])]);
+    assert_eq!(findings(&now), []);
+    // Session 2 times out. Session 3 wakes and watches the first contender.
+    zk.delete(&second);
+    let after = zk.after(&now);
+    assert_eq!(findings(&after), []);
+    // One late report is not enough, and the next one shows the new watch of session 3.
+    let late = after.with_session_report(Arc::new(watches(&after, "/l", 8, &[(&second, &[3])])), after.at);
+    assert_eq!(findings(&late), []);
+    let next = late.with_session_report(Arc::new(watches(&late, "/l", 13, &[(&first, &[3])])), late.at);
+    assert_eq!(findings(&next), []);
 }
 
 #[test]
-fn a_curator_reader_whose_first_writer_has_released_is_not_suspect() {
-    let mut built = Built::default();
-    let name = |kind: &str, place: u32| format!("/l/_c_{}-__{kind}__{place:010}", guid(place));
+fn curator_reader_after_released_writer_is_no_problem() {
+    let mut zk = TestTree::default();
+    let name = |kind: &str, number: u32| format!("/l/_c_{}-__{kind}__{number:010}", guid(number));
     let (writer, next, reader) = (name("WRIT", 0), name("WRIT", 1), name("READ", 2));
-    built.own(&writer, 1);
-    built.own(&next, 2);
-    built.own(&reader, 3);
-    let now = twice(&built.revision(), "/l", &[(&writer, &[2, 3])]);
-    assert_eq!(all(&now), []);
-    built.delete(&writer);
-    assert_eq!(all(&built.after(&now)), []);
+    zk.ephemeral(&writer, 1);
+    zk.ephemeral(&next, 2);
+    zk.ephemeral(&reader, 3);
+    let now = with_same_reports(&zk.revision(), "/l", &[(&writer, &[2, 3])]);
+    assert_eq!(findings(&now), []);
+    zk.delete(&writer);
+    assert_eq!(findings(&zk.after(&now)), []);
 }
 
 #[test]
-fn an_answer_that_is_told_twice_is_one_answer() {
-    let mut built = Built::default();
-    built.kazoo("/l", &[1, 2]);
-    let now = built.revision();
+fn repeated_report_counts_once() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2]);
+    let now = zk.revision();
     let [first, second] = [2, 5].map(|seconds| Arc::new(watches(&now, "/l", seconds, &[])));
-    let once = now.with_roster(first.clone(), first.at).with_roster(first.clone(), first.at);
-    assert_eq!(one(&once, "never_wakes"), None);
-    let both = once.with_roster(second.clone(), second.at);
-    let again = both.with_roster(second.clone(), second.at);
+    let once = now.with_session_report(first.clone(), first.at).with_session_report(first.clone(), first.at);
+    assert_eq!(find(&once, "never_wakes"), None);
+    let both = once.with_session_report(second.clone(), second.at);
+    let repeated = both.with_session_report(second.clone(), second.at);
     assert_eq!(
-        (told(&both, "never_wakes"), told(&again, "never_wakes").severity),
-        (told(&again, "never_wakes"), Severity::Critical)
+        (expect(&both, "never_wakes"), expect(&repeated, "never_wakes").severity),
+        (expect(&repeated, "never_wakes"), Severity::Critical)
     );
 }
 
 #[test]
-fn who_waits_by_a_watch_that_no_server_lists_is_not_suspect() {
-    // Mesos watches the children of its directory; a hand-written lock may do so too, or ask again.
+fn waiters_with_child_watches_are_no_problem() {
+    // Mesos and many hand-written locks watch the children of the directory, which no server reports.
     for (path, name) in
         [("/mesos", "json.info_"), ("/jobs", "writelock_"), ("/app/lock", "lock-"), ("/_zklocking/a", "ex")]
     {
-        let mut built = Built::default();
-        for place in 0..3 {
-            built.own(&format!("{path}/{name}{place:010}"), place + 1);
+        let mut zk = TestTree::default();
+        for number in 0..3 {
+            zk.ephemeral(&format!("{path}/{name}{number:010}"), number + 1);
         }
-        let now = built.revision();
-        assert_eq!(zooscope_model::project::lock(&now, &at(path), 9).unwrap().waiters.len(), 2, "{path}");
-        assert_eq!(all(&twice(&now, path, &[])), [], "{path}");
+        let now = zk.revision();
+        assert_eq!(zooscope_model::views::lock(&now, &at(path), 9).unwrap().waiters.len(), 2, "{path}");
+        assert_eq!(findings(&with_same_reports(&now, path, &[])), [], "{path}");
     }
 }
 
 #[test]
-fn whoever_looks_on_by_design_is_no_phantom() {
-    let mut built = Built::default();
-    built.create("/controller", 1, br#"{"version":1,"brokerid":1}"#);
-    built.dir("/controller_epoch");
-    assert_eq!(all(&twice(&built.revision(), "/controller", &[("/controller", &[2])])), []);
-    let mut built = Built::default();
-    built.dir("/hbase/hbaseid");
-    built.own("/hbase/rs/h,1,2", 1);
-    assert_eq!(all(&twice(&built.revision(), "/hbase/rs", &[("/hbase/rs/h,1,2", &[5])])), []);
-    let mut built = Built::default();
-    built.semaphore("/s", &[1, 2], &[3, 4]);
-    let (lease, first) = (child(&built, "/s", 0), child(&built, "/s-__lock__", 0));
-    let now = twice(&built.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
+fn observers_of_elections_are_no_phantoms() {
+    let mut zk = TestTree::default();
+    zk.create("/controller", 1, br#"{"version":1,"brokerid":1}"#);
+    zk.dir("/controller_epoch");
+    assert_eq!(findings(&with_same_reports(&zk.revision(), "/controller", &[("/controller", &[2])])), []);
+    let mut zk = TestTree::default();
+    zk.dir("/hbase/hbaseid");
+    zk.ephemeral("/hbase/rs/h,1,2", 1);
+    assert_eq!(findings(&with_same_reports(&zk.revision(), "/hbase/rs", &[("/hbase/rs/h,1,2", &[5])])), []);
+    let mut zk = TestTree::default();
+    zk.semaphore("/s", &[1, 2], &[3, 4]);
+    let (lease, first) = (nth_child(&zk, "/s", 0), nth_child(&zk, "/s-__lock__", 0));
+    let now = with_same_reports(&zk.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
     assert!(
-        told(&now, "phantom_waiter").sentence.contains(&SessionId(8).to_string()),
-        "a lease is no place in a line"
+        expect(&now, "phantom_waiter").sentence.contains(&SessionId(8).to_string()),
+        "nobody queues behind a lease"
     );
 }

@@ -1,0 +1,61 @@
+//! The ephemeral znodes of each session.
+
+use imbl::{OrdMap, OrdSet};
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
+
+use super::count;
+use crate::tree::{Tree, Znode};
+
+/// The ephemeral znodes by session. A clone costs a few pointers.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct EphemeralIndex {
+    znodes: OrdSet<(SessionId, Timestamp, ZnodePath)>,
+    counts: OrdMap<SessionId, u32>,
+}
+
+impl EphemeralIndex {
+    /// Adds a znode if it is ephemeral.
+    pub(super) fn add(&mut self, path: &ZnodePath, znode: &Znode) {
+        let Some(session) = znode.stat().owner() else { return };
+        if self.znodes.insert((session, znode.stat().ctime, path.clone())).is_none() {
+            count(&mut self.counts, session, true);
+        }
+    }
+
+    fn remove(&mut self, path: &ZnodePath, znode: &Znode) {
+        let Some(session) = znode.stat().owner() else { return };
+        if self.znodes.remove(&(session, znode.stat().ctime, path.clone())).is_some() {
+            count(&mut self.counts, session, false);
+        }
+    }
+
+    /// Updates the znode at a path.
+    pub(super) fn update(&mut self, path: &ZnodePath, before: &Tree, after: &Tree) {
+        let key = |znode: &Znode| (znode.stat().owner(), znode.stat().ctime);
+        let (was, is) = (before.get(path), after.get(path));
+        if was.map(key) == is.map(key) {
+            return;
+        }
+        if let Some(was) = was {
+            self.remove(path, was);
+        }
+        if let Some(is) = is {
+            self.add(path, is);
+        }
+    }
+
+    pub(crate) fn sessions(&self) -> impl Iterator<Item = SessionId> {
+        self.counts.keys().copied()
+    }
+
+    pub(crate) fn count(&self, session: SessionId) -> u32 {
+        self.counts.get(&session).copied().unwrap_or(0)
+    }
+
+    /// The ephemeral znodes of a session with the time of their creation, the oldest first.
+    pub(crate) fn owned_by(&self, session: SessionId) -> impl Iterator<Item = (Timestamp, &ZnodePath)> {
+        let least = (session, Timestamp(i64::MIN), ZnodePath::root());
+        let own = self.znodes.range(least..).take_while(move |(owner, ..)| *owner == session);
+        own.map(|(_, created, path)| (*created, path))
+    }
+}

@@ -1,0 +1,132 @@
+//! Contenders of a lock that hinder each other or outlive their client.
+
+use zooscope_protocol::{Finding, LockMode, Member, SessionId, Severity};
+
+use super::foreign::foreign_child;
+use super::lock_finding;
+use crate::holders::HolderRule;
+use crate::members::{Directory, MemberKind, Members, Position};
+
+/// The findings of a lock.
+pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Finding> {
+    let mut found: Vec<Finding> = foreign_child(directory, rule).into_iter().collect();
+    // The waiters of a kazoo semaphore are in another directory.
+    if *rule == HolderRule::KazooSemaphore {
+        return found;
+    }
+    for members in rule.member_kinds(directory).iter().filter_map(|kind| directory.members(*kind)) {
+        let own = self_wait(directory, rule, members).or_else(|| leaked_waiter(directory, rule, members));
+        found.extend(own);
+        found.extend(persistent_contender(directory, rule, members));
+    }
+    found
+}
+
+/// Identifies the `Lock` object that created a contender of kazoo (`kazoo/recipe/lock.py`, up to 2.11), which uses one uuid. If the reply
+/// to its create request is lost, it may create a second znode (kazoo#732), and nobody releases the first one.
+fn kazoo_object(name: &str) -> Option<&str> {
+    name.get(..32)
+}
+
+/// A holder whose session waits for the same lock.
+fn self_wait(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
+    const MAX_SCANNED: usize = 16;
+    rule.holders(directory, MAX_SCANNED).into_iter().find_map(|holder| {
+        let session = holder.session?;
+        let member = |name: &str| rule.member(directory, &directory.path.child(name).ok()?);
+        let own = members.owned_by(session).take(MAX_SCANNED);
+        let waiter = own.filter_map(|position| member(&position.name)).find(|own| own.waits_for.is_some())?;
+        let (kind, severity, sentence) = describe_self_wait(directory, rule, session, &holder, &waiter);
+        Some(lock_finding(directory.path, kind, severity, sentence, vec![holder.path, waiter.path]))
+    })
+}
+
+fn describe_self_wait(
+    directory: &Directory<'_>,
+    rule: &HolderRule,
+    session: SessionId,
+    holder: &Member,
+    waiter: &Member,
+) -> (&'static str, Severity, String) {
+    let kind = rule.member_kind();
+    let name = &waiter.name;
+    if kind == Some(MemberKind::KazooLock) && kazoo_object(&holder.name) == kazoo_object(name) {
+        let sentence = format!(
+            "The client of session {session} created both {} and {name} for one lock object, because a reply was lost. It knows only one \
+             of them, so the other one remains until the session ends. Restart that client, or release the holder if it does no work.",
+            holder.name
+        );
+        return ("leaked_contender", Severity::Critical, sentence);
+    }
+    let is_downgrade = waiter.mode == LockMode::Read && holder.mode == LockMode::Write;
+    if kind == Some(MemberKind::CuratorReadWrite) && is_downgrade {
+        let sentence = format!(
+            "Session {session} holds this lock for writing, and has also queued {name} for reading. Before Curator 5.5, the thread that \
+             writes may hold both. In any other case, the reader waits. The console cannot tell which applies."
+        );
+        return ("self_wait", Severity::Info, sentence);
+    }
+    // If another session's contender is between the two, the sessions wait for each other, and only another thread can release the lock.
+    let between = waiter.waits_for.as_ref().and_then(|path| rule.member(directory, path));
+    let other = between.as_ref().and_then(|member| member.session).filter(|other| *other != session);
+    let consequence = match (other, between) {
+        (Some(other), Some(between)) => format!(
+            "It queues behind {} of session {other}, which waits for this lock, too. Unless another thread releases the lock, neither \
+             session continues. End one of the two processes.",
+            between.name
+        ),
+        _ => "These are two threads of one process, or one thread that waits for itself forever.".to_owned(),
+    };
+    let sentence =
+        format!("Session {session} holds this lock and also waits for it with {name}. {consequence}");
+    ("self_wait", Severity::Warn, sentence)
+}
+
+/// Two waiters of one kazoo lock object, which knows only one of them. When the other one acquires the lock, nobody releases it.
+fn leaked_waiter(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
+    const MAX_SCANNED: usize = 64;
+    (rule.member_kind() == Some(MemberKind::KazooLock)).then_some(())?;
+    let waiter = |position: &Position| {
+        let member = rule.member(directory, &directory.path.child(&position.name).ok()?);
+        member.filter(|member| member.waits_for.is_some())
+    };
+    // The names are compared first, because this runs at each change and twins are rare.
+    let mut own: Vec<(SessionId, &Position)> = Vec::new();
+    for (session, position) in members.by_session.iter().take(MAX_SCANNED) {
+        own.retain(|(before, _)| before == session);
+        let object = kazoo_object(&position.name);
+        let twin = own.iter().find(|(_, twin)| object.is_some() && kazoo_object(&twin.name) == object);
+        if let Some((first, second)) = twin.and_then(|(_, twin)| waiter(twin).zip(waiter(position))) {
+            let sentence = format!(
+                "The client of session {session} created both {} and {} for one lock object, because a reply was lost. It knows only one \
+                 of them. When the other one gets the lock, nobody releases it until the session ends. Restart that client.",
+                first.name, second.name
+            );
+            let members = vec![first.path, second.path];
+            return Some(lock_finding(directory.path, "leaked_contender", Severity::Warn, sentence, members));
+        }
+        own.push((*session, position));
+    }
+    None
+}
+
+/// A contender that remains when its client dies.
+fn persistent_contender(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
+    const MAX_SCANNED: usize = 64;
+    let is_declared = directory.declared().is_some_and(|declared| declared.declaration().persistent);
+    // Hive's are persistent by design.
+    if members.persistent_count == 0 || is_declared || rule.member_kind() == Some(MemberKind::HiveLock) {
+        return None;
+    }
+    let is_persistent = |position: &&Position| {
+        directory.znode.child(&position.name).is_some_and(|znode| znode.stat().owner().is_none())
+    };
+    let first = members.ordered.iter().take(MAX_SCANNED).find(is_persistent)?;
+    let sentence = format!(
+        "{} is persistent, so it remains if its client dies. Its data may show who created it. Release it if that client is no longer \
+         running.",
+        first.name
+    );
+    let members = directory.path.child(&first.name).into_iter().collect();
+    Some(lock_finding(directory.path, "persistent_contender", Severity::Warn, sentence, members))
+}

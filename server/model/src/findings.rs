@@ -1,0 +1,178 @@
+//! Problems, each as a sentence with its evidence.
+//!
+//! Findings that depend only on one directory are stored in the catalogue. The checks here need the time or the servers' reports. They
+//! examine contended locks and queues, never every member of a healthy lock. The sentences contain start times, not durations, so that they
+//! do not change every second.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use zooscope_protocol::finding::FindingCount;
+use zooscope_protocol::view::Deadlock;
+use zooscope_protocol::{Finding, FindingSubject, Severity, Timestamp, ZnodePath};
+
+use crate::catalog::is_left_over;
+use crate::state::ClusterState;
+use crate::wait_graph::WaitAnalysis;
+
+mod locks;
+mod queues;
+mod watches;
+
+pub(crate) use locks::contended_locks;
+
+/// Each adds the findings of one or two codes.
+const CHECKS: [fn(&ClusterState, &mut Vec<Finding>); 16] = [
+    locks::held_long,
+    locks::waiting_long,
+    locks::possibly_abandoned,
+    locks::holder_disconnected,
+    locks::wedged_semaphore,
+    queues::taken_orphan,
+    queues::no_consumer,
+    queues::stuck_head,
+    queues::taken_long,
+    queues::poison_loop,
+    watches::never_wakes,
+    watches::watches_later,
+    watches::holder_waits,
+    watches::phantom_waiter,
+    watches::herd,
+    left_over_directories,
+];
+
+/// All findings, the worst first.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    all: Vec<Finding>,
+    by_path: BTreeMap<ZnodePath, Vec<usize>>,
+}
+
+impl Findings {
+    pub(crate) fn of(state: &ClusterState, waits: &WaitAnalysis) -> Self {
+        let locks = state.catalog.locks.values().flat_map(|lock| &lock.findings);
+        let queues = state.catalog.queues.values().flat_map(|queue| &queue.findings);
+        let samples = state.queue_samples.values().flat_map(|queue| &queue.findings);
+        let mut all: Vec<Finding> = locks.chain(queues).chain(samples).cloned().collect();
+        let directories = state.catalog.directories.findings();
+        all.extend(directories.map(|(path, finding)| directory_finding(state, path, finding)));
+        all.extend(waits.deadlocks().filter(|deadlock| deadlock.confirmed).map(deadlock));
+        for check in CHECKS {
+            check(state, &mut all);
+        }
+        all.sort_by(|a, b| {
+            let worst_first = b.severity.cmp(&a.severity);
+            worst_first.then_with(|| (&a.code, &a.about, &a.sentence).cmp(&(&b.code, &b.about, &b.sentence)))
+        });
+        let mut by_path: BTreeMap<ZnodePath, Vec<usize>> = BTreeMap::new();
+        for (index, finding) in all.iter().enumerate() {
+            if let Some(path) = finding.about.path() {
+                by_path.entry(path.clone()).or_default().push(index);
+            }
+        }
+        Self { all, by_path }
+    }
+
+    pub(crate) fn all(&self) -> &[Finding] {
+        &self.all
+    }
+
+    pub(crate) fn at(&self, path: &ZnodePath) -> Vec<Finding> {
+        let indexes = self.by_path.get(path).into_iter().flatten();
+        indexes.map(|index| self.all[*index].clone()).collect()
+    }
+}
+
+/// The number of findings of each code, the worst code first.
+pub fn finding_counts(findings: &[Finding]) -> Vec<FindingCount> {
+    let mut counts: BTreeMap<&str, FindingCount> = BTreeMap::new();
+    for Finding { code, severity, .. } in findings {
+        let count = counts.entry(code).or_insert_with(|| FindingCount {
+            code: code.clone(),
+            severity: *severity,
+            count: 0,
+        });
+        count.severity = count.severity.max(*severity);
+        count.count += 1;
+    }
+    let mut counts: Vec<FindingCount> = counts.into_values().collect();
+    counts.sort_by_key(|count| (Reverse(count.severity), Reverse(count.count)));
+    counts
+}
+
+/// Assigns the finding of a directory to its lock or queue.
+fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) -> Finding {
+    let mut finding = finding.clone();
+    if state.lock(path).is_some() {
+        finding.about = FindingSubject::Lock(path.clone());
+    } else if state.queue(path).is_some() {
+        finding.about = FindingSubject::Queue(path.clone());
+    }
+    if finding.code == "list_size"
+        && let Some(estimate) = queues::time_until_full(state, path)
+    {
+        finding.sentence.push_str(&estimate);
+    }
+    finding
+}
+
+fn deadlock(deadlock: &Deadlock) -> Finding {
+    const MAX_NAMED: usize = 8;
+    let members = &deadlock.members;
+    let named = members.iter().take(MAX_NAMED);
+    let mut chain: Vec<String> = named
+        .map(|member| format!("{} holds {} and waits for {}", member.session, member.holds, member.waits_for))
+        .collect();
+    if members.len() > MAX_NAMED {
+        chain.push(format!("and so on; {} sessions in total", members.len()));
+    }
+    let advice = deadlock.victim.as_ref().map_or(
+        "Releasing a single lock does not resolve this; end the process of one of the sessions.",
+        |victim| &victim.sentence,
+    );
+    let sentence = format!(
+        "{} sessions have been waiting for each other since {:#}, and none of them can continue: {}. {advice}",
+        members.len(),
+        deadlock.since,
+        chain.join("; ")
+    );
+    let sessions = members.iter().map(|member| member.session).collect();
+    // Who may see the finding depends on these paths, and the sentence names every lock.
+    let victim = deadlock.victim.iter().map(|victim| victim.member.clone());
+    let evidence = victim.chain(members.iter().map(|member| member.holds.clone())).collect();
+    Finding::new("deadlock", Severity::Critical, FindingSubject::Sessions(sessions), sentence, evidence)
+}
+
+/// Directories of unused locks. There is one finding for each parent.
+fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
+    const MIN_DIRECTORIES: u32 = 50;
+    const MAX_SCANNED: usize = 256;
+    for (path, count) in state.catalog.directories.left_over(MIN_DIRECTORIES) {
+        let Some(directory) = state.tree.get(path) else { continue };
+        let is_old =
+            |created: Timestamp| created.millis_until(state.at) / 1_000 >= state.thresholds.left_over;
+        let mut children = directory.children().take(MAX_SCANNED);
+        let old = children.find(|(_, child)| is_left_over(child) && is_old(child.stat().ctime));
+        let Some((name, first)) = old.filter(|_| has_lock(state, path)) else { continue };
+        let sentence = format!(
+            "This directory contains {count} empty directories of unused locks, for example {name}, created at {}. Their library never \
+             deletes them, and they use memory on every server. Delete those whose names will not be used again, or create them as \
+             containers.",
+            first.stat().ctime,
+        );
+        let members = path.child(name).into_iter().collect();
+        let subject = FindingSubject::Directory(path.clone());
+        found.push(Finding::new("left_over_directories", Severity::Info, subject, sentence, members));
+    }
+}
+
+/// Whether a child of the directory is or was a lock. Otherwise its empty children are not considered unused locks.
+fn has_lock(state: &ClusterState, path: &ZnodePath) -> bool {
+    const MAX_SCANNED: usize = 64;
+    let Ok(first) = path.child("!") else { return false };
+    let known = state.catalog.locks.range(first.clone()..).map(|(lock, _)| lock).take(MAX_SCANNED);
+    let idle = state.history.idle_locks.range(first..).map(|(lock, _)| lock).take(MAX_SCANNED);
+    let is_below = |lock: &&ZnodePath| lock.is_within(path);
+    let is_child = |lock: &ZnodePath| lock.parent().as_ref() == Some(path);
+    known.take_while(is_below).any(is_child) || idle.take_while(is_below).any(is_child)
+}

@@ -1,0 +1,296 @@
+//! State derived from successive revisions: lock tenures, queue rates, and the former content of empty directories.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use zooscope_protocol::{MemberState, QueueKind, Timestamp, ZnodePath, Zxid};
+
+use crate::catalog::{Catalog, CatalogUpdate};
+use crate::holders::HolderRule;
+use crate::members::Directory;
+use crate::queue_items::QueueItems;
+use crate::recipes::{DetectedLock, DetectedQueue, OrphanedMark};
+use crate::tree::{Difference, Tree};
+
+mod returning_items;
+
+pub(crate) use returning_items::{ReturningItem, ReturningItems};
+
+/// A clone costs a few pointers.
+#[derive(Debug, Clone, Default)]
+pub struct History {
+    pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
+    pub(crate) flows: OrdMap<ZnodePath, Arc<QueueFlow>>,
+    /// Locks and queues whose directories are empty, for example between two holders. Nothing else shows what they are.
+    pub(crate) idle_locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
+    pub(crate) idle_queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
+    /// By semaphore.
+    pub(crate) stalled_leases: OrdMap<ZnodePath, StalledLease>,
+    /// By queue, with the time when each was first seen.
+    pub(crate) orphans: OrdMap<ZnodePath, Arc<Vec<(OrphanedMark, Timestamp)>>>,
+    pub(crate) returning_items: OrdMap<ZnodePath, ReturningItems>,
+}
+
+/// A pending lease of a Curator semaphore that was not granted when another one was returned.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct StalledLease {
+    pub(crate) lease: ZnodePath,
+    pub(crate) czxid: Zxid,
+    /// When this was first seen.
+    pub(crate) since: Timestamp,
+}
+
+/// Since when the first holder of a lock holds it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Tenure {
+    pub(crate) holder: ZnodePath,
+    pub(crate) czxid: Zxid,
+    /// When it acquired the lock, or when it queued if `seen` is false.
+    pub(crate) since: Timestamp,
+    pub(crate) seen: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct QueueFlow {
+    /// The transaction that created the directory. Its counters start from 0.
+    czxid: Zxid,
+    samples: VecDeque<Sample>,
+    ticks: u64,
+    pub(crate) in_rate: Option<f64>,
+    pub(crate) out_rate: Option<f64>,
+    pub(crate) trend: Vec<u32>,
+    /// Since when it has items and none has left.
+    pub(crate) stalled_since: Option<Timestamp>,
+    head: Option<HeadItem>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct HeadItem {
+    czxid: Zxid,
+    /// When it was first seen at the head, and how many items had left the queue by then.
+    since: Timestamp,
+    deleted: u32,
+}
+
+/// The counters of a directory at a time.
+#[derive(Debug, Clone, Copy, PartialEq)]
+struct Sample {
+    at: Timestamp,
+    created: u32,
+    deleted: u32,
+}
+
+/// A step from one revision to the next.
+pub(crate) struct Change<'a> {
+    pub(crate) before: (&'a Tree, &'a Catalog),
+    pub(crate) after: (&'a Tree, &'a CatalogUpdate),
+    pub(crate) differences: &'a [Difference],
+    pub(crate) at: Timestamp,
+    /// Whether the console saw every change in between.
+    pub(crate) is_complete: bool,
+}
+
+impl History {
+    pub(crate) fn after_change(&self, change: &Change<'_>) -> Self {
+        let mut history = self.clone();
+        let (_, CatalogUpdate { catalog, changed }) = change.after;
+        for path in changed {
+            history.observe_idle(path, change);
+            match catalog.locks.get(path) {
+                Some(lock) => history.observe_lock(path, lock, change),
+                None => {
+                    history.tenures.remove(path);
+                    history.stalled_leases.remove(path);
+                }
+            }
+            history.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
+            if !catalog.queues.contains_key(path) && !history.idle_queues.contains_key(path) {
+                history.flows.remove(path);
+                history.returning_items.remove(path);
+            }
+        }
+        history.observe_items(change);
+        history
+    }
+
+    fn observe_items(&mut self, change: &Change<'_>) {
+        let ((before, earlier), (after, CatalogUpdate { catalog, changed })) = (change.before, change.after);
+        let queue_at = |path: &ZnodePath| {
+            let queue = catalog.queues.get(path).or_else(|| earlier.queues.get(path));
+            queue.or_else(|| self.idle_queues.get(path)).cloned()
+        };
+        let queues: Vec<_> = changed.iter().filter_map(|path| Some((path, queue_at(path)?))).collect();
+        if queues.is_empty() {
+            return;
+        }
+        let mut names: returning_items::ChangedNames<'_> = BTreeMap::new();
+        for difference in change.differences {
+            if let Some(parent) = difference.path.parent() {
+                names.entry(parent).or_default().push(difference.path.name());
+            }
+        }
+        for (path, queue) in queues {
+            // Systems requeue at their own pace, and dead letters are meant to stay. Marks among the items look like items.
+            let is_ignored = queue.recipe.hands_off.is_some()
+                || queue.kind == QueueKind::DeadLetter
+                || queue.taken.as_ref() == Some(&queue.items);
+            if is_ignored || after.get(&queue.items).is_none() {
+                self.returning_items.remove(path);
+                continue;
+            }
+            let mut items = self.returning_items.get(path).cloned().unwrap_or_default();
+            items.update(&queue, &names, (before, after), change.at);
+            self.store_returning_items(path, items);
+        }
+    }
+
+    fn store_returning_items(&mut self, queue: &ZnodePath, items: ReturningItems) {
+        if items.is_empty() {
+            self.returning_items.remove(queue);
+        } else {
+            self.returning_items.insert(queue.clone(), items);
+        }
+    }
+
+    /// Remembers the locks and queues whose directories became empty, until they are deleted or recognised again.
+    fn observe_idle(&mut self, path: &ZnodePath, change: &Change<'_>) {
+        let ((_, before), (tree, CatalogUpdate { catalog, .. })) = (change.before, change.after);
+        let is_known = catalog.locks.contains_key(path) || catalog.queues.contains_key(path);
+        let znode = tree.get(path).filter(|_| !is_known);
+        // A declared directory is recognised even if it is empty.
+        let lock = before.locks.get(path).filter(|lock| lock.recipe.declared.is_none());
+        let lock = lock.or_else(|| self.idle_locks.get(path)).map(|lock| lock.idle());
+        match lock.filter(|lock| znode.is_some_and(|znode| lock.is_empty(znode))) {
+            Some(lock) => drop(self.idle_locks.insert(path.clone(), Arc::new(lock))),
+            None => drop(self.idle_locks.remove(path)),
+        }
+        if znode.is_none_or(|znode| znode.child_count() != 0) {
+            self.idle_queues.remove(path);
+        } else if let Some(queue) = before.queues.get(path).filter(|queue| queue.recipe.declared.is_none()) {
+            self.idle_queues.insert(path.clone(), Arc::new(queue.idle()));
+        }
+    }
+
+    fn observe_orphans(&mut self, path: &ZnodePath, queue: Option<&DetectedQueue>, at: Timestamp) {
+        let Some(queue) = queue.filter(|queue| !queue.taken_items.orphans.is_empty()) else {
+            self.orphans.remove(path);
+            return;
+        };
+        let known = self.orphans.get(path).cloned().unwrap_or_default();
+        let since = |orphan: &OrphanedMark| {
+            known.iter().find(|(other, _)| other == orphan).map_or(at, |(_, since)| *since)
+        };
+        let orphans =
+            queue.taken_items.orphans.iter().map(|orphan| (orphan.clone(), since(orphan))).collect();
+        self.orphans.insert(path.clone(), Arc::new(orphans));
+    }
+
+    fn observe_lock(&mut self, path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) {
+        let (tree, CatalogUpdate { catalog, .. }) = change.after;
+        let directory = catalog.directory(tree, path);
+        match directory.and_then(|directory| stalled_lease(&directory, lock)) {
+            None => drop(self.stalled_leases.remove(path)),
+            Some((lease, czxid)) => {
+                if self.stalled_leases.get(path).is_none_or(|known| known.czxid != czxid) {
+                    let stalled = StalledLease { lease, czxid, since: change.at };
+                    self.stalled_leases.insert(path.clone(), stalled);
+                }
+            }
+        }
+        let Some(holder) = directory.and_then(|directory| lock.rule.holders(&directory, 1).pop()) else {
+            self.tenures.remove(path);
+            return;
+        };
+        let known = self.tenures.get(path);
+        if known.is_some_and(|tenure| tenure.holder == holder.path && tenure.czxid == holder.czxid) {
+            return;
+        }
+        let seen = change.is_complete;
+        let since = if seen { change.at } else { holder.created };
+        self.tenures.insert(path.clone(), Tenure { holder: holder.path, czxid: holder.czxid, since, seen });
+    }
+
+    /// The history after one second without a change.
+    pub(crate) fn after_tick(&self, catalog: &Catalog, tree: &Tree, at: Timestamp) -> Self {
+        let mut history = self.clone();
+        for (path, queue) in catalog.queues.iter().chain(&self.idle_queues) {
+            let mut flow =
+                history.flows.get(path).map_or_else(QueueFlow::default, |flow| QueueFlow::clone(flow));
+            flow.take_sample(queue, tree, at);
+            flow.observe_head(QueueItems::of(tree, &catalog.member_indexes, queue), at);
+            history.flows.insert(path.clone(), Arc::new(flow));
+        }
+        for (path, items) in self.returning_items.iter().filter(|(_, items)| items.has_old(at)) {
+            let mut items = items.clone();
+            items.forget_old(at);
+            history.store_returning_items(path, items);
+        }
+        history
+    }
+}
+
+/// The pending lease of a Curator semaphore if another one was returned since it was created: then it should have been granted.
+fn stalled_lease(directory: &Directory<'_>, lock: &DetectedLock) -> Option<(ZnodePath, Zxid)> {
+    if lock.rule != HolderRule::CuratorSemaphore {
+        return None;
+    }
+    let first = lock.rule.waiters(directory, 1).pop().filter(|first| first.state == MemberState::Pending)?;
+    let leases = directory.tree.get(&first.path.parent()?)?.stat();
+    // Nobody creates a lease after the pending one, so a later change among the leases was a deletion.
+    (leases.pzxid > first.czxid).then_some((first.path, first.czxid))
+}
+
+impl QueueFlow {
+    const RATE_WINDOW_MS: u64 = 60_000;
+    const TICKS_PER_TREND_POINT: u64 = 5;
+    const MAX_TREND_POINTS: usize = 60;
+
+    /// Since when the same item is at the head, if others have left since then.
+    pub(crate) fn head_passed_over(&self) -> Option<Timestamp> {
+        let (head, last) = (self.head?, self.samples.back()?);
+        (last.deleted != head.deleted).then_some(head.since)
+    }
+
+    fn observe_head(&mut self, items: Option<QueueItems<'_>>, at: Timestamp) {
+        let first = items.and_then(|items| items.first());
+        let (Some(first), Some(last)) = (first, self.samples.back().copied()) else {
+            (self.stalled_since, self.head) = (None, None);
+            return;
+        };
+        let before = self.samples.iter().rev().nth(1).map(|sample| sample.deleted);
+        if before != Some(last.deleted) || self.stalled_since.is_none() {
+            self.stalled_since = Some(at);
+        }
+        if self.head.is_none_or(|head| head.czxid != first.czxid) {
+            self.head = Some(HeadItem { czxid: first.czxid, since: at, deleted: last.deleted });
+        }
+    }
+
+    fn take_sample(&mut self, queue: &DetectedQueue, tree: &Tree, at: Timestamp) {
+        let Some(stat) = tree.get(&queue.items).map(|directory| *directory.stat()) else { return };
+        if self.czxid != stat.czxid {
+            *self = Self { czxid: stat.czxid, ..Self::default() };
+        }
+        let sample = Sample { at, created: stat.children_created(), deleted: stat.children_deleted() };
+        self.samples.push_back(sample);
+        let is_old = |sample: &Sample| sample.at.millis_until(at) >= Self::RATE_WINDOW_MS;
+        while self.samples.len() > 2 && self.samples.get(1).is_some_and(is_old) {
+            self.samples.pop_front();
+        }
+        if let Some(first) = self.samples.front().filter(|first| first.at < at) {
+            let seconds = first.at.millis_until(at) as f64 / 1_000.0;
+            // Two decimals, so a constant rate does not change all the time.
+            let rate =
+                |now: u32, then: u32| (f64::from(now.wrapping_sub(then)) / seconds * 100.0).round() / 100.0;
+            self.in_rate = Some(rate(sample.created, first.created));
+            self.out_rate = Some(rate(sample.deleted, first.deleted));
+        }
+        if self.ticks.is_multiple_of(Self::TICKS_PER_TREND_POINT) {
+            self.trend.push(queue.depth);
+            let surplus = self.trend.len().saturating_sub(Self::MAX_TREND_POINTS);
+            self.trend.drain(..surplus);
+        }
+        self.ticks += 1;
+    }
+}

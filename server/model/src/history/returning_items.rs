@@ -1,0 +1,244 @@
+//! Items that keep coming back: a consumer takes one, fails, and puts it back.
+//!
+//! If a consumer returns an item by deleting its mark, the item's znode stays. Other consumers delete the item and create a new one, which
+//! is recognised by its data, unless two items had the same data at the same time.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+
+use crate::members::MemberKind;
+use crate::queue_items::item_data;
+use crate::recipes::DetectedQueue;
+use crate::tree::{Name, Tree, Znode};
+
+/// The items of one queue that came back, and the data of those that left recently. A clone costs a few pointers.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ReturningItems {
+    returned: OrdMap<ItemKey, Arc<ReturningItem>>,
+    /// When data left the queue, by its hash.
+    left: OrdMap<u64, Timestamp>,
+    /// The entries of `left`, the oldest first.
+    order: imbl::Vector<(Timestamp, u64)>,
+}
+
+/// How a returning item is recognised.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum ItemKey {
+    Znode(ZnodeId),
+    /// The hash of its data.
+    Data(u64),
+}
+
+/// Identifies a znode among its siblings, also among deleted ones.
+pub(crate) type ZnodeId = (Zxid, Name);
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ReturningItem {
+    /// Its current znode, or the last one if it has none.
+    pub(crate) znode: ZnodeId,
+    pub(crate) away_since: Option<Timestamp>,
+    /// Its data, if it is recognised by that.
+    pub(crate) data: Option<Arc<[u8]>>,
+    /// Its most recent znodes.
+    znodes: VecDeque<ZnodeId>,
+    pub(crate) times: u32,
+    /// How often it came back within [`QUICK_MS`].
+    quick_returns: u32,
+    /// When it came back first.
+    pub(crate) since: Timestamp,
+    last: Timestamp,
+}
+
+/// By directory.
+pub(super) type ChangedNames<'a> = BTreeMap<ZnodePath, Vec<&'a str>>;
+
+/// An item is reported if it comes back as often as the threshold within this time.
+const WINDOW_MS: u64 = 600_000;
+/// A producer that repeats the same data waits longer than this after the item was taken.
+const QUICK_MS: u64 = 250;
+/// Shorter data does not identify an item.
+const MIN_DATA_BYTES: usize = 3;
+/// Limits for each queue.
+const MAX_LEFT: usize = 1_000;
+const MAX_RETURNED: usize = 100;
+const MAX_KNOWN: usize = 250;
+
+impl ReturningItems {
+    pub(super) fn update(
+        &mut self,
+        queue: &DetectedQueue,
+        changes: &ChangedNames<'_>,
+        (before, after): (&Tree, &Tree),
+        at: Timestamp,
+    ) {
+        let names = |directory: &ZnodePath| changes.get(directory).into_iter().flatten().copied();
+        let (were, are) = (before.get(&queue.items), after.get(&queue.items));
+        let child = |directory: Option<&'_ Znode>, name: &str| {
+            directory?.child(name).map(|znode| {
+                // The mirror truncates long data, so different items may look the same.
+                let is_whole = usize::try_from(znode.stat().data_length) == Ok(znode.data().len());
+                (id(name, znode), if is_whole { znode.record().data.clone() } else { Arc::default() })
+            })
+        };
+        let mut came = Vec::new();
+        for name in names(&queue.items) {
+            let (was, is) = (child(were, name), child(are, name));
+            if was.as_ref().map(|(id, _)| id) == is.as_ref().map(|(id, _)| id) {
+                continue;
+            }
+            if let Some((id, data)) = was {
+                self.item_deleted(queue.item_kind, &id, &data, at);
+            }
+            came.extend(is);
+        }
+        for (id, data) in came {
+            self.item_created(queue.item_kind, id, data, at);
+        }
+        let Some(taken) = &queue.taken else { return };
+        let mark = |tree: &Tree, name: &str| Some(tree.get(taken)?.child(name)?.stat().czxid);
+        for name in names(taken) {
+            let Some(was) = mark(before, name) else { continue };
+            if mark(after, name) != Some(was)
+                && let (Some((item, _)), Some((same, _))) = (child(were, name), child(are, name))
+                && item == same
+            {
+                self.item_returned(ItemKey::Znode(item.clone()), item, None, (at, true));
+            }
+        }
+    }
+
+    pub(super) fn has_old(&self, now: Timestamp) -> bool {
+        self.order.front().is_some_and(|(at, _)| is_old(*at, now))
+            || self.returned.values().any(|item| is_old(item.last, now))
+    }
+
+    pub(super) fn forget_old(&mut self, now: Timestamp) {
+        while self.order.front().is_some_and(|(at, _)| is_old(*at, now)) {
+            self.forget_first();
+        }
+        let returned = self.returned.iter().filter(|(_, item)| !is_old(item.last, now));
+        self.returned = returned.map(|(key, item)| (key.clone(), item.clone())).collect();
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.returned.is_empty() && self.left.is_empty()
+    }
+
+    /// The items that came back at least so many times, and still do.
+    pub(crate) fn returning(&self, times: u32, now: Timestamp) -> impl Iterator<Item = &ReturningItem> {
+        self.returned.values().map(Arc::as_ref).filter(move |item| item.is_returning(times, now))
+    }
+
+    /// The returning item that has or had this znode.
+    pub(crate) fn find(&self, znode: &ZnodeId, times: u32, now: Timestamp) -> Option<&ReturningItem> {
+        self.returning(times, now).find(|item| item.znode == *znode || item.znodes.contains(znode))
+    }
+
+    fn item_deleted(&mut self, kind: MemberKind, id: &ZnodeId, data: &[u8], at: Timestamp) {
+        self.returned.remove(&ItemKey::Znode(id.clone()));
+        let Some(hash) = hash(kind, data) else { return };
+        let key = ItemKey::Data(hash);
+        if let Some(item) = self.returned.get(&key) {
+            if item.znode == *id && item.away_since.is_none() {
+                self.returned.insert(
+                    key,
+                    Arc::new(ReturningItem { away_since: Some(at), ..ReturningItem::clone(item) }),
+                );
+                return;
+            }
+            // There were two at the same time, so they are different items with the same data.
+            self.returned.remove(&key);
+        }
+        self.left.insert(hash, at);
+        self.order.push_back((at, hash));
+        if self.order.len() > MAX_LEFT {
+            self.forget_first();
+        }
+    }
+
+    fn item_created(&mut self, kind: MemberKind, id: ZnodeId, data: Arc<[u8]>, at: Timestamp) {
+        let Some(hash) = hash(kind, &data) else { return };
+        let key = ItemKey::Data(hash);
+        let away = match self.returned.get(&key) {
+            Some(item) if item.data.as_deref() != Some(&*data) => None,
+            Some(item) => item.away_since,
+            None => self.left.remove(&hash),
+        };
+        match away {
+            Some(away) => {
+                let quick = away.millis_until(at) <= QUICK_MS;
+                self.item_returned(key, id, Some(data), (at, quick));
+            }
+            None => drop(self.returned.remove(&key)),
+        }
+    }
+
+    fn item_returned(
+        &mut self,
+        key: ItemKey,
+        znode: ZnodeId,
+        data: Option<Arc<[u8]>>,
+        (at, quick): (Timestamp, bool),
+    ) {
+        let mut item = match self.returned.get(&key) {
+            Some(item) => ReturningItem::clone(item),
+            None if self.returned.len() >= MAX_RETURNED => return,
+            None => ReturningItem { data, since: at, ..ReturningItem::default() },
+        };
+        item.times = item.times.saturating_add(1);
+        item.quick_returns = item.quick_returns.saturating_add(u32::from(quick));
+        (item.znode, item.away_since, item.last) = (znode.clone(), None, at);
+        if item.data.is_some() {
+            item.znodes.push_back(znode);
+            if item.znodes.len() > MAX_KNOWN {
+                item.znodes.pop_front();
+            }
+        }
+        self.returned.insert(key, Arc::new(item));
+    }
+
+    fn forget_first(&mut self) {
+        let Some((at, hash)) = self.order.pop_front() else { return };
+        if self.left.get(&hash) == Some(&at) {
+            self.left.remove(&hash);
+        }
+    }
+}
+
+impl ReturningItem {
+    /// Whether it mostly came back right after it had left. Otherwise a producer may be repeating the same data.
+    pub(crate) fn is_quick(&self) -> bool {
+        self.quick_returns * 2 > self.times
+    }
+
+    fn is_returning(&self, times: u32, now: Timestamp) -> bool {
+        let took = self.since.millis_until(self.last);
+        let often = u64::from(self.times) * WINDOW_MS >= u64::from(times) * took;
+        // An item that is away for much longer than before was processed or moved.
+        let longest = (took / u64::from(self.times.max(1)) * 3 + 5_000).min(WINDOW_MS);
+        let still = self.away_since.is_none_or(|away| away.millis_until(now) <= longest);
+        self.times >= times && often && still && self.last.millis_until(now) <= WINDOW_MS
+    }
+}
+
+fn is_old(at: Timestamp, now: Timestamp) -> bool {
+    at.millis_until(now) > WINDOW_MS
+}
+
+fn id(name: &str, znode: &Znode) -> ZnodeId {
+    (znode.stat().czxid, Name::from(name))
+}
+
+/// `None` if the data does not identify an item.
+fn hash(kind: MemberKind, data: &[u8]) -> Option<u64> {
+    if item_data(kind, data).len() < MIN_DATA_BYTES {
+        return None;
+    }
+    let mut hasher = DefaultHasher::new();
+    data.hash(&mut hasher);
+    Some(hasher.finish())
+}

@@ -1,0 +1,296 @@
+//! Who holds a lock and who waits, by the rule of its recipe.
+
+use serde_json::Value;
+use zooscope_protocol::{LockMode, Member, MemberState, Timestamp, ZnodePath};
+
+use crate::members::{Directory, MemberDirectory, MemberKind, Members, single_holder};
+
+mod line;
+mod read_write;
+mod semaphore;
+
+use line::{Line, WaitsFor};
+use read_write::ReadWrite;
+use semaphore::Semaphore;
+
+pub(crate) use semaphore::kazoo_limit;
+
+/// How a recipe decides which members hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HolderRule {
+    /// The first member holds. Each other one waits for its predecessor.
+    First { members: MemberKind, mode: LockMode },
+    /// The same for members of several libraries, which all compare the numbers.
+    FirstOfSeveral,
+    /// The readers before the first writer hold, or that writer alone.
+    ReadWrite { members: MemberKind, readers: ReaderRule },
+    /// The first few members hold.
+    FirstFew { members: MemberKind, places: u32 },
+    /// All members hold.
+    All(MemberKind),
+    /// The members of a group, which has nothing to hold.
+    Group(MemberKind),
+    /// The members wait until their [companion](MemberKind::companion_name) exists, then all hold.
+    Barrier(MemberKind),
+    /// kazoo's semaphore: leases in the directory, waiters in a lock beside it.
+    KazooSemaphore,
+    /// Curator's semaphore: leases and waiters in two subdirectories. One of the leases may be pending.
+    CuratorSemaphore,
+    /// The znode itself is the lock: its creator holds. Waiters create no znodes, only watches.
+    Znode { mode: LockMode },
+    /// The same for the child of this name.
+    Child { name: &'static str, mode: LockMode },
+}
+
+/// Which writer a waiting reader watches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReaderRule {
+    /// The nearest one before it.
+    Nearest,
+    /// The first of all. A reader of the holding writer's session holds too.
+    Curator,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct LockCounts {
+    pub(crate) held_by: u32,
+    pub(crate) blocked: u32,
+    /// When the first waiter queued.
+    pub(crate) waiting_since: Option<Timestamp>,
+}
+
+trait Layout {
+    fn counts(&self) -> LockCounts;
+    fn holders(&self, limit: usize) -> Vec<Member>;
+    fn waiters(&self, limit: usize) -> Vec<Member>;
+    fn member(&self, path: &ZnodePath) -> Option<Member>;
+}
+
+impl HolderRule {
+    pub(crate) const fn first(members: MemberKind) -> Self {
+        Self::First { members, mode: LockMode::Exclusive }
+    }
+
+    /// The first candidate leads.
+    pub(crate) const fn leader(members: MemberKind) -> Self {
+        Self::First { members, mode: LockMode::Candidate }
+    }
+
+    pub(crate) const fn read_write(members: MemberKind) -> Self {
+        Self::ReadWrite { members, readers: ReaderRule::Nearest }
+    }
+
+    /// Whether the directory has members for this rule. The two semaphores are recognised by their recipes.
+    pub(crate) fn applies_to(&self, directory: &Directory<'_>) -> bool {
+        match *self {
+            Self::First { members, .. }
+            | Self::ReadWrite { members, .. }
+            | Self::FirstFew { members, .. }
+            | Self::All(members)
+            | Self::Group(members) => directory.members(members).is_some(),
+            Self::Barrier(members) => directory.all_are(members),
+            Self::FirstOfSeveral => !mixed_kinds(directory).is_empty(),
+            Self::Child { name, .. } => directory.znode.child(name).is_some(),
+            Self::KazooSemaphore | Self::CuratorSemaphore | Self::Znode { .. } => true,
+        }
+    }
+
+    pub(crate) fn counts(&self, directory: &Directory<'_>) -> LockCounts {
+        let Some(layout) = self.layout(directory) else { return LockCounts::default() };
+        let mut counts = layout.counts();
+        if counts.blocked > 0 && counts.waiting_since.is_none() {
+            counts.waiting_since = layout.waiters(1).first().map(|member| member.created);
+        }
+        counts
+    }
+
+    /// The first holders, in their order.
+    pub(crate) fn holders(&self, directory: &Directory<'_>, limit: usize) -> Vec<Member> {
+        self.layout(directory).map(|layout| layout.holders(limit)).unwrap_or_default()
+    }
+
+    /// The first waiters, the next holder first.
+    pub(crate) fn waiters(&self, directory: &Directory<'_>, limit: usize) -> Vec<Member> {
+        self.layout(directory).map(|layout| layout.waiters(limit)).unwrap_or_default()
+    }
+
+    pub(crate) fn member(&self, directory: &Directory<'_>, path: &ZnodePath) -> Option<Member> {
+        self.layout(directory)?.member(path)
+    }
+
+    /// The maximum number of holders, where it is known.
+    pub(crate) fn capacity(&self, directory: &Directory<'_>) -> Option<u32> {
+        match self {
+            Self::First { .. } | Self::FirstOfSeveral | Self::Znode { .. } | Self::Child { .. } => Some(1),
+            Self::FirstFew { places, .. } => Some(*places),
+            Self::KazooSemaphore => semaphore::kazoo_limit(directory.znode),
+            // It is not stored. It is only known while a lease is pending: then all others are taken.
+            Self::CuratorSemaphore => {
+                let first = self.waiters(directory, 1).pop()?;
+                let held_by = self.counts(directory).held_by;
+                (first.state == MemberState::Pending && held_by > 0).then_some(held_by)
+            }
+            Self::ReadWrite { .. } | Self::All(_) | Self::Group(_) | Self::Barrier(_) => None,
+        }
+    }
+
+    /// The kinds of the contenders in the lock's own directory, Curator's first.
+    pub(crate) fn member_kinds(&self, directory: &Directory<'_>) -> Vec<MemberKind> {
+        match self {
+            Self::FirstOfSeveral => mixed_kinds(directory),
+            rule => rule.member_kind().into_iter().collect(),
+        }
+    }
+
+    /// The kind of the contenders in the lock's own directory. `None` where there are several or any child may be one.
+    pub(crate) fn member_kind(&self) -> Option<MemberKind> {
+        match *self {
+            Self::First { members, .. }
+            | Self::ReadWrite { members, .. }
+            | Self::FirstFew { members, .. }
+            | Self::All(members)
+            | Self::Group(members)
+            | Self::Barrier(members) => Some(members).filter(|kind| *kind != MemberKind::Ephemeral),
+            Self::KazooSemaphore => Some(MemberKind::KazooLease),
+            Self::FirstOfSeveral | Self::CuratorSemaphore | Self::Znode { .. } | Self::Child { .. } => None,
+        }
+    }
+
+    /// When a lease ended by the clock of its holder, although its znode still exists.
+    pub(crate) fn lease_ended_at(&self, directory: &Directory<'_>, now: Timestamp) -> Option<Timestamp> {
+        let Self::Child { name, .. } = self else { return None };
+        lease_end(directory.znode.child(name)?.data()).filter(|end| *end <= now)
+    }
+
+    /// Whether each waiter waits for one other member.
+    pub(crate) fn has_queue(&self) -> bool {
+        matches!(
+            self,
+            Self::First { .. }
+                | Self::FirstOfSeveral
+                | Self::ReadWrite { .. }
+                | Self::KazooSemaphore
+                | Self::CuratorSemaphore
+        )
+    }
+
+    /// Whether each waiter is known to watch the one that it waits for, with a watch that servers list.
+    pub(crate) fn watches_predecessor(&self) -> bool {
+        match self {
+            Self::First { members, .. } | Self::ReadWrite { members, .. } => members.watches_predecessor(),
+            Self::KazooSemaphore | Self::CuratorSemaphore => true,
+            _ => false,
+        }
+    }
+
+    fn layout<'a>(&self, directory: &Directory<'a>) -> Option<Box<dyn Layout + 'a>> {
+        let of = |kind| MemberDirectory::of(directory, kind);
+        let line = |kinds: &[MemberKind], held, waits_for| {
+            let directories: Vec<_> = kinds.iter().filter_map(|kind| of(*kind)).collect();
+            let is_empty = directories.is_empty();
+            let line = Line { directories, mode: None, held, state: MemberState::Holding, waits_for };
+            (!is_empty).then_some(line)
+        };
+        Some(match *self {
+            Self::First { members, mode } => {
+                Box::new(Line { mode: Some(mode), ..line(&[members], 1, WaitsFor::Predecessor)? })
+            }
+            Self::FirstOfSeveral => {
+                let line = line(&mixed_kinds(directory), 1, WaitsFor::Predecessor)?;
+                Box::new(Line { mode: Some(LockMode::Exclusive), ..line })
+            }
+            Self::FirstFew { members, places } => {
+                let held = usize::try_from(places).unwrap_or(usize::MAX);
+                // Any holder that leaves makes room.
+                Box::new(line(&[members], held, WaitsFor::Znode(Some(directory.path.clone())))?)
+            }
+            Self::All(members) => Box::new(line(&[members], usize::MAX, WaitsFor::Predecessor)?),
+            Self::Group(members) => {
+                let line = line(&[members], usize::MAX, WaitsFor::Predecessor)?;
+                Box::new(Line { state: MemberState::Present, ..line })
+            }
+            Self::Barrier(members) => {
+                let opener = members.companion_name()?;
+                let held = if directory.znode.child(opener).is_some() { usize::MAX } else { 0 };
+                Box::new(line(&[members], held, WaitsFor::Znode(directory.path.child(opener).ok()))?)
+            }
+            Self::ReadWrite { members, readers } => Box::new(ReadWrite { directory: of(members)?, readers }),
+            Self::KazooSemaphore => Box::new(Semaphore::kazoo(directory)),
+            Self::CuratorSemaphore => Box::new(Semaphore::curator(directory)),
+            Self::Znode { mode } => {
+                Box::new(Single(single_holder(directory.path.clone(), directory.znode, mode)))
+            }
+            Self::Child { name, mode } => {
+                let (path, znode) = directory.child(name)?;
+                Box::new(Single(single_holder(path, znode, mode)))
+            }
+        })
+    }
+}
+
+/// The kinds of members that contend together where several libraries use one directory: Curator sorts all children by what
+/// follows `lock-`, go-zookeeper by the number after it, and zookeeper-client's names have the same shape.
+fn mixed_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
+    let has_lock_names = |kind: &MemberKind| {
+        let first = directory.members(*kind).and_then(Members::first);
+        first.is_some_and(|position| position.name.contains("lock-"))
+    };
+    let mut kinds = vec![MemberKind::CuratorLock, MemberKind::GoLock, MemberKind::ClientLock];
+    kinds.retain(has_lock_names);
+    if kinds.len() > 1 { kinds } else { Vec::new() }
+}
+
+/// Describes a contender. The text can begin a sentence.
+pub(crate) fn describe_member(member: &Member) -> String {
+    match (&member.identity, member.session) {
+        (Some(identity), Some(session)) => format!("{identity} (session {session})"),
+        (None, Some(session)) => format!("Session {session}"),
+        (Some(identity), None) => identity.clone(),
+        (None, None) => member.name.clone(),
+    }
+}
+
+/// A znode that is a lock by itself.
+struct Single(Member);
+
+impl Layout for Single {
+    fn counts(&self) -> LockCounts {
+        LockCounts { held_by: 1, ..LockCounts::default() }
+    }
+
+    fn holders(&self, limit: usize) -> Vec<Member> {
+        std::iter::once(self.0.clone()).take(limit).collect()
+    }
+
+    fn waiters(&self, _: usize) -> Vec<Member> {
+        Vec::new()
+    }
+
+    fn member(&self, path: &ZnodePath) -> Option<Member> {
+        Some(self.0.clone()).filter(|member| member.path == *path)
+    }
+}
+
+/// When a lease of kazoo's `NonBlockingLease` ends, by the clock of its client. Source: kazoo 2.11, `kazoo/recipe/lease.py`:
+/// JSON with `version` 1, `holder`, and `end` as `%Y-%m-%dT%H:%M:%S` in UTC.
+pub(crate) fn lease_end(data: &[u8]) -> Option<Timestamp> {
+    let lease: Value = serde_json::from_slice(data).ok()?;
+    (lease.get("version")?.as_u64()? == 1 && lease.get("holder").is_some()).then_some(())?;
+    format!("{}Z", lease.get("end")?.as_str()?).parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lease_end_is_read_from_kazoo_data() {
+        let data = br#"{"version": 1, "holder": "holder-A", "end": "2026-11-23T22:04:55"}"#;
+        assert_eq!(lease_end(data).unwrap().to_string(), "2026-11-23T22:04:55.000Z");
+        for wrong in
+            [&b""[..], b"{}", b"7", br#"{"version": 2, "holder": "x", "end": "2026-11-23T22:04:55"}"#]
+        {
+            assert_eq!(lease_end(wrong), None);
+        }
+    }
+}

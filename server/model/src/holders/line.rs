@@ -1,0 +1,87 @@
+//! Locks whose first members hold, sorted by name or number.
+
+use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
+
+use super::{Layout, LockCounts};
+use crate::members::{MemberDirectory, Position};
+use crate::saturating_u32;
+
+pub(super) struct Line<'a> {
+    /// One for each kind of members.
+    pub(super) directories: Vec<MemberDirectory<'a>>,
+    /// `None` if it depends on the name.
+    pub(super) mode: Option<LockMode>,
+    /// How many of the first members hold.
+    pub(super) held: usize,
+    pub(super) state: MemberState,
+    pub(super) waits_for: WaitsFor,
+}
+
+/// What a waiter waits for.
+pub(super) enum WaitsFor {
+    Predecessor,
+    Znode(Option<ZnodePath>),
+}
+
+impl<'a> Line<'a> {
+    fn len(&self) -> usize {
+        self.directories.iter().map(|directory| directory.members.len()).sum()
+    }
+
+    fn positions(&self, skip: usize, limit: usize) -> Vec<(&'a Position, &MemberDirectory<'a>)> {
+        let end = skip.saturating_add(limit);
+        let first = self.directories.iter().flat_map(|directory| {
+            directory.members.ordered.iter().take(end).map(move |position| (position, directory))
+        });
+        let mut positions: Vec<(&Position, &MemberDirectory<'_>)> = first.collect();
+        if self.directories.len() > 1 {
+            positions.sort_by_key(|(position, _)| *position);
+        }
+        positions.into_iter().skip(skip).take(limit).collect()
+    }
+
+    fn to_member(&self, directory: &MemberDirectory<'_>, position: &Position, holds: bool) -> Option<Member> {
+        let mode = self.mode.unwrap_or(position.mode);
+        if holds {
+            return directory.member(position, mode, self.state, None);
+        }
+        let waits_for = match &self.waits_for {
+            WaitsFor::Znode(path) => path.clone(),
+            WaitsFor::Predecessor => {
+                let before = self.directories.iter().filter_map(|all| all.members.predecessor(position));
+                before.max().and_then(|before| directory.path_of(before))
+            }
+        };
+        directory.member(position, mode, MemberState::Waiting, waits_for)
+    }
+
+    fn slice(&self, skip: usize, limit: usize, holds: bool) -> Vec<Member> {
+        let positions = self.positions(skip, limit).into_iter();
+        positions.filter_map(|(position, directory)| self.to_member(directory, position, holds)).collect()
+    }
+}
+
+impl Layout for Line<'_> {
+    fn counts(&self) -> LockCounts {
+        let all = self.len();
+        let held = all.min(self.held);
+        LockCounts { held_by: saturating_u32(held), blocked: saturating_u32(all - held), waiting_since: None }
+    }
+
+    fn holders(&self, limit: usize) -> Vec<Member> {
+        self.slice(0, limit.min(self.held), true)
+    }
+
+    fn waiters(&self, limit: usize) -> Vec<Member> {
+        self.slice(self.held, limit, false)
+    }
+
+    fn member(&self, path: &ZnodePath) -> Option<Member> {
+        let find = |directory| Some((directory, MemberDirectory::position(directory, path)?));
+        let (directory, position) = self.directories.iter().find_map(find)?;
+        // Either all members hold or only a few, so this is fast.
+        let holds = self.held >= self.len()
+            || self.positions(0, self.held).iter().any(|(holder, _)| **holder == position);
+        self.to_member(directory, &position, holds)
+    }
+}

@@ -1,0 +1,114 @@
+//! Semaphores: the holders have leases, and the waiters queue in a lock.
+
+use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
+
+use super::{Layout, LockCounts};
+use crate::members::{Directory, INNER_LOCK_SUFFIX, MemberDirectory, MemberKind, Position};
+use crate::saturating_u32;
+use crate::tree::Znode;
+
+pub(super) struct Semaphore<'a> {
+    /// The first waiter watches the children of this directory.
+    leases_path: Option<ZnodePath>,
+    leases: Option<MemberDirectory<'a>>,
+    queue: Option<MemberDirectory<'a>>,
+}
+
+/// The maximum number of leases in the data of a kazoo semaphore.
+pub(crate) fn kazoo_limit(znode: &Znode) -> Option<u32> {
+    let text = std::str::from_utf8(znode.data()).ok()?;
+    let is_short = (1..=10).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
+    is_short.then(|| text.parse().ok())?
+}
+
+impl<'a> Semaphore<'a> {
+    pub(super) fn kazoo(directory: &Directory<'a>) -> Self {
+        let name = format!("{}{INNER_LOCK_SUFFIX}", directory.path.name());
+        let queue = directory.path.parent().and_then(|parent| parent.child(&name).ok());
+        let leases = Some(directory.path.clone());
+        Self::new(directory, (leases, MemberKind::KazooLease), (queue, MemberKind::KazooLock))
+    }
+
+    pub(super) fn curator(directory: &Directory<'a>) -> Self {
+        let child = |name| directory.path.child(name).ok();
+        let leases = (child("leases"), MemberKind::CuratorLease);
+        Self::new(directory, leases, (child("locks"), MemberKind::CuratorLock))
+    }
+
+    fn new(
+        directory: &Directory<'a>,
+        (leases_path, lease): (Option<ZnodePath>, MemberKind),
+        (queue_path, waiter): (Option<ZnodePath>, MemberKind),
+    ) -> Self {
+        let at = |path: &Option<ZnodePath>, kind| MemberDirectory::at(directory, path.clone()?, kind);
+        Self { leases: at(&leases_path, lease), queue: at(&queue_path, waiter), leases_path }
+    }
+
+    fn first_queued(&self) -> Option<&Position> {
+        self.queue.as_ref()?.members.first()
+    }
+
+    /// The lease that the first waiter has created, but not yet acquired: the newest of its session, if it was created after the waiter
+    /// queued.
+    fn pending(&self) -> Option<&Position> {
+        let (leases, queue) = (self.leases.as_ref()?, self.queue.as_ref()?);
+        let first = queue.znode.child(&self.first_queued()?.name)?.stat();
+        let lease = leases.members.owned_by(first.owner()?).next_back()?;
+        (leases.znode.child(&lease.name)?.stat().czxid > first.czxid).then_some(lease)
+    }
+
+    fn queued_member(&self, position: &Position) -> Option<Member> {
+        let queue = self.queue.as_ref()?;
+        let watched = match queue.members.predecessor(position) {
+            Some(before) => queue.path_of(before),
+            None => self.leases_path.clone(),
+        };
+        queue.member(position, LockMode::Lease, MemberState::Waiting, watched)
+    }
+
+    fn lease_member(&self, position: &Position) -> Option<Member> {
+        let (state, watched) = match self.pending() {
+            Some(pending) if pending == position => (MemberState::Pending, self.leases_path.clone()),
+            _ => (MemberState::Holding, None),
+        };
+        self.leases.as_ref()?.member(position, LockMode::Lease, state, watched)
+    }
+}
+
+impl Layout for Semaphore<'_> {
+    fn counts(&self) -> LockCounts {
+        let leases = self.leases.as_ref().map_or(0, |leases| leases.members.len());
+        let queued = self.queue.as_ref().map_or(0, |queue| queue.members.len());
+        // It has been waiting since it queued, not since it created its lease.
+        let first = || self.queue.as_ref()?.znode.child(&self.first_queued()?.name);
+        LockCounts {
+            held_by: saturating_u32(leases - usize::from(self.pending().is_some())),
+            blocked: saturating_u32(queued),
+            waiting_since: first().map(|znode| znode.stat().ctime),
+        }
+    }
+
+    fn holders(&self, limit: usize) -> Vec<Member> {
+        let pending = self.pending();
+        let leases = self.leases.iter().flat_map(|leases| leases.members.ordered.iter());
+        let held = leases.filter(|position| pending != Some(position)).take(limit);
+        held.filter_map(|position| self.lease_member(position)).collect()
+    }
+
+    fn waiters(&self, limit: usize) -> Vec<Member> {
+        let pending = self.pending();
+        // The pending lease and the first place in the queue are one waiter.
+        let rest = self.queue.iter().flat_map(|queue| queue.members.ordered.iter());
+        let rest = rest.skip(usize::from(pending.is_some()));
+        let rest = rest.filter_map(|position| self.queued_member(position));
+        let pending = pending.and_then(|position| self.lease_member(position));
+        pending.into_iter().chain(rest).take(limit).collect()
+    }
+
+    fn member(&self, path: &ZnodePath) -> Option<Member> {
+        if let Some(position) = self.leases.as_ref().and_then(|leases| leases.position(path)) {
+            return self.lease_member(&position);
+        }
+        self.queued_member(&self.queue.as_ref()?.position(path)?)
+    }
+}

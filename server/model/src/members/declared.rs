@@ -1,0 +1,294 @@
+//! Declared recipes: layouts that the configuration describes.
+//!
+//! Only its path decides whether a directory is declared, and only its name whether a child is a member. So a change never affects other
+//! znodes.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use regex::{Regex, RegexBuilder};
+use serde_json::Value;
+use zooscope_protocol::path_pattern::PatternProgress;
+use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::{Declaration, LockMode, PathPattern, RecipeNames, ZnodePath};
+
+use super::identity::{as_text, displayable};
+use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, sequence};
+use crate::tree::{Name, Tree, Znode};
+
+/// A valid declaration.
+pub struct Declared {
+    declaration: Declaration,
+    path: PathPattern,
+    members: Regex,
+    readers: Option<Regex>,
+    /// Whether the names of members contain their number.
+    pub(crate) is_numbered: bool,
+}
+
+/// The declarations in their order: the first one whose pattern matches a directory applies.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Declarations(Vec<Arc<Declared>>);
+
+/// Why a declaration is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DeclaredError {
+    #[error("a recipe with this name already exists; choose another name")]
+    NameTaken,
+    #[error("{why}")]
+    Invalid { key: &'static str, why: String },
+}
+
+impl DeclaredError {
+    fn invalid(key: &'static str, why: impl Into<String>) -> Self {
+        Self::Invalid { key, why: why.into() }
+    }
+
+    /// The configuration key that is invalid.
+    pub fn key(&self) -> &'static str {
+        match self {
+            Self::NameTaken => "name",
+            Self::Invalid { key, .. } => key,
+        }
+    }
+}
+
+impl Declared {
+    pub fn new(declaration: Declaration) -> Result<Self, DeclaredError> {
+        let Declaration { name, kind, capacity, identity, .. } = &declaration;
+        let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+        if !(1..=64).contains(&name.len()) || !name.chars().all(fits) {
+            return Err(DeclaredError::invalid("name", "use 1 to 64 letters, digits, '-', '_' and '.'"));
+        }
+        let path = PathPattern::parse(&declaration.path)
+            .map_err(|error| DeclaredError::invalid("path", error.to_string()))?;
+        regex("members", &declaration.members)?;
+        let members = regex("members", &format!("^(?:{})$", declaration.members))?;
+        let readers = declaration.readers.as_deref().map(|text| regex("readers", text)).transpose()?;
+        let group = |name: &str| members.capture_names().flatten().any(|group| group == name);
+        let (is_numbered, has_priority) = (group("sequence"), group("priority"));
+        let is_priority_queue = *kind == DeclaredKind::PriorityQueue;
+        let is_read_write = *kind == DeclaredKind::ReadWrite;
+        let is_semaphore = *kind == DeclaredKind::Semaphore;
+        let is_pointer = |text: &str| text.is_empty() || text.starts_with('/');
+        let problems = [
+            (
+                is_priority_queue && !has_priority,
+                "members",
+                "add the group `(?<priority>…)` to the regular expression, because a priority_queue is sorted by it",
+            ),
+            (
+                is_priority_queue && !is_numbered,
+                "members",
+                "add the group `(?<sequence>…)` to the regular expression, because items with the same priority are sorted by it",
+            ),
+            (
+                !is_priority_queue && has_priority,
+                "members",
+                "only a priority_queue has priorities; remove the group `priority`, or change the kind",
+            ),
+            (
+                is_read_write && readers.is_none(),
+                "readers",
+                "required for a read_write lock: a regular expression that matches the names of readers, but not those of writers",
+            ),
+            (
+                !is_read_write && readers.is_some(),
+                "readers",
+                "only a read_write lock has readers; remove this key, or change the kind",
+            ),
+            (
+                is_semaphore && !capacity.is_some_and(|places| (1..=1_000).contains(&places)),
+                "capacity",
+                "required for a semaphore: the maximum number of holders, from 1 to 1000",
+            ),
+            (
+                !is_semaphore && capacity.is_some(),
+                "capacity",
+                "only a semaphore has a capacity; remove this key, or change the kind",
+            ),
+            (
+                matches!(identity, IdentityDecoder::Json(pointer) if !is_pointer(pointer)),
+                "identity",
+                "a JSON pointer must be empty or begin with '/', for example `/owner/host`",
+            ),
+        ];
+        match problems.into_iter().find(|(is_wrong, ..)| *is_wrong) {
+            Some((_, key, why)) => Err(DeclaredError::invalid(key, why)),
+            None => Ok(Self { declaration, path, members, readers, is_numbered }),
+        }
+    }
+
+    pub fn declaration(&self) -> &Declaration {
+        &self.declaration
+    }
+
+    pub(crate) fn recipe(&self) -> RecipeNames {
+        RecipeNames::one(&format!("declared.{}", self.declaration.name))
+    }
+
+    /// Whether a name is never used twice while its directory exists.
+    pub(crate) fn has_unique_names(&self) -> bool {
+        self.is_numbered || self.declaration.unique_names
+    }
+
+    pub(crate) fn member_kind(&self) -> MemberKind {
+        match self.declaration.kind {
+            DeclaredKind::Queue => MemberKind::DeclaredItem,
+            DeclaredKind::PriorityQueue => MemberKind::DeclaredPriorityItem,
+            _ => MemberKind::DeclaredMember,
+        }
+    }
+
+    /// Classifies a child if it is a member. Its number must be one that ZooKeeper can assign.
+    pub(crate) fn classify(&self, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
+        let groups = self.members.captures(name)?;
+        let number = |group: &str| groups.name(group)?.as_str().parse().ok();
+        let sequence = if self.is_numbered { i32::try_from(number("sequence")?).ok()? } else { 0 };
+        let primary = match self.declaration.kind {
+            DeclaredKind::PriorityQueue => number("priority")?,
+            _ if self.is_numbered => 0_i64,
+            _ => znode.stat().czxid.0,
+        };
+        let position = Position { primary, sequence, mode: self.mode(name), name: name.clone() };
+        let (kind, shape) = (self.member_kind(), ItemNameShape::Plain);
+        Some(ClassifiedChild { kind, shape, position, session: znode.stat().owner() })
+    }
+
+    fn mode(&self, name: &str) -> LockMode {
+        let is_reader = || self.readers.as_ref().is_some_and(|readers| readers.is_match(name));
+        match self.declaration.kind {
+            DeclaredKind::ReadWrite if is_reader() => LockMode::Read,
+            DeclaredKind::ReadWrite => LockMode::Write,
+            DeclaredKind::Semaphore | DeclaredKind::Group => LockMode::Lease,
+            DeclaredKind::Election => LockMode::Candidate,
+            _ => LockMode::Exclusive,
+        }
+    }
+
+    pub(crate) fn identity(&self, data: &[u8]) -> Option<String> {
+        match &self.declaration.identity {
+            IdentityDecoder::None => None,
+            IdentityDecoder::Utf8 => as_text(data).and_then(displayable),
+            IdentityDecoder::Json(pointer) => {
+                let json: Value = serde_json::from_slice(data).ok()?;
+                match json.pointer(pointer)? {
+                    Value::String(text) => displayable(text),
+                    Value::Null => None,
+                    other => displayable(&other.to_string()),
+                }
+            }
+            // More digits would be truncated.
+            IdentityDecoder::Hex => displayable(&hex::encode(&data[..data.len().min(128)])),
+        }
+    }
+
+    /// The prefix of a new item like this one, if ZooKeeper can append the number.
+    pub(crate) fn prefix<'a>(&self, name: &'a str) -> Option<&'a str> {
+        let groups = self.members.captures(name)?;
+        let number = groups.name("sequence")?;
+        (number.end() == name.len() && sequence::parse(number.as_str()).is_some())
+            .then(|| &name[..number.start()])
+    }
+}
+
+impl Declarations {
+    const MAX_DECLARATIONS: usize = 100;
+
+    /// Adds a declaration. Errors: its name is taken, or there are too many.
+    pub fn with(mut self, declared: Declared) -> Result<Self, DeclaredError> {
+        if self.0.iter().any(|known| known.declaration.name == declared.declaration.name) {
+            return Err(DeclaredError::NameTaken);
+        }
+        if self.0.len() >= Self::MAX_DECLARATIONS {
+            let why = format!("there can be at most {} declared recipes", Self::MAX_DECLARATIONS);
+            return Err(DeclaredError::invalid("name", why));
+        }
+        self.0.push(Arc::new(declared));
+        Ok(self)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Declaration> {
+        self.0.iter().map(|declared| &declared.declaration)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The declaration of a directory. The members of a declared directory are never declared themselves, even if a pattern with `**`
+    /// matches them: otherwise each item of a queue would be an empty queue.
+    pub(crate) fn of(&self, path: &ZnodePath) -> Option<&Arc<Declared>> {
+        let found = self.0.iter().find(|declared| declared.path.matches(path))?;
+        let is_member = path.parent().is_some_and(|parent| {
+            let is_name = |declared: &Arc<Declared>| declared.members.is_match(path.name());
+            self.0.iter().any(|declared| declared.path.matches(&parent) && is_name(declared))
+        });
+        (!is_member).then_some(found)
+    }
+
+    /// The declared directories of a tree. Subtrees that no pattern can match are skipped.
+    pub(crate) fn directories(&self, tree: &Tree) -> BTreeSet<ZnodePath> {
+        let patterns = || self.0.iter().map(|declared| &declared.path);
+        let mut found = BTreeSet::new();
+        let start: Vec<PatternProgress> = patterns().map(PathPattern::start).collect();
+        let mut open = vec![(ZnodePath::root(), tree.root(), start)];
+        while let Some((path, znode, progress)) = open.pop() {
+            for (name, child) in znode.children() {
+                let steps =
+                    patterns().zip(&progress).map(|(pattern, progress)| pattern.step(*progress, name));
+                let next: Vec<PatternProgress> = steps.collect();
+                if next.iter().all(|progress| progress.is_dead_end()) {
+                    continue;
+                }
+                if let Ok(path) = path.child(name) {
+                    open.push((path, child, next));
+                }
+            }
+            let matches = patterns().zip(&progress).any(|(pattern, progress)| pattern.accepts(*progress));
+            if matches && self.of(&path).is_some() {
+                found.insert(path);
+            }
+        }
+        found
+    }
+}
+
+fn regex(key: &'static str, text: &str) -> Result<Regex, DeclaredError> {
+    const MAX_CHARS: usize = 512;
+    /// The maximum size of a compiled regular expression.
+    const MAX_BYTES: usize = 1 << 20;
+    let too_large = format!(
+        "the regular expression is too large; use at most {MAX_CHARS} characters and smaller repetitions"
+    );
+    if text.chars().count() > MAX_CHARS + "^(?:)$".len() {
+        return Err(DeclaredError::invalid(key, too_large));
+    }
+    RegexBuilder::new(text).size_limit(MAX_BYTES).build().map_err(|error| match error {
+        regex::Error::CompiledTooBig(_) => DeclaredError::invalid(key, too_large),
+        error => DeclaredError::invalid(key, invalid_regex(&error)),
+    })
+}
+
+/// The message has several lines with an arrow; the last one says what is wrong.
+pub(crate) fn invalid_regex(error: &regex::Error) -> String {
+    let text = error.to_string();
+    let why = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
+    format!("the regular expression is invalid: {why}")
+}
+
+/// All other fields are derived from the declaration.
+impl PartialEq for Declared {
+    fn eq(&self, other: &Self) -> bool {
+        self.declaration == other.declaration
+    }
+}
+
+impl Eq for Declared {}
+
+impl fmt::Debug for Declared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.declaration, f)
+    }
+}

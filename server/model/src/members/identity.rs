@@ -1,0 +1,227 @@
+//! The identity of a contender: a text that is safe to show, from the data that its library or system writes to its znode.
+
+use serde_json::Value;
+use zooscope_protocol::Step;
+
+use super::{MemberKind, protobuf};
+
+const MAX_CHARS: usize = 200;
+
+/// The JSON fields that identify a client. The first that exists is used. `holder`: kazoo 2.11, `NonBlockingLease`. `pid`: Mesos,
+/// `MasterInfo` (`master@10.0.0.1:5050`). `serviceUrl`: Pulsar. `HostName`: Vitess. `id`: Helix. The rest is common in service registries.
+const JSON_FIELDS: [&str; 8] =
+    ["holder", "pid", "serviceUrl", "HostName", "hostname", "address", "name", "id"];
+
+/// The identity of a contender from its data, or else from its name.
+pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Option<String> {
+    match kind {
+        // Java's WriteLock writes two constant bytes.
+        MemberKind::ApacheLock if data == [0x12, 0x34] => return None,
+        // aiozk writes when a lease ends.
+        MemberKind::AiozkLease => return None,
+        // Curator's `Revoker` overwrites the data of a holder that it asks to release.
+        MemberKind::CuratorLock if data == Step::REVOKE_MESSAGE.as_bytes() => return None,
+        MemberKind::Ephemeral if is_symfony_token(data) => return None,
+        MemberKind::SolrCandidate => return solr_node(name).and_then(displayable),
+        MemberKind::HiveLock => return hive_client(as_text(data)?).as_deref().and_then(displayable),
+        _ => {}
+    }
+    // The lengths and tags of a short protocol buffer are control characters, which are valid UTF-8.
+    let may_be_protobuf = matches!(data.first(), Some(b'\n' | 8 | 0x10 | 0x12));
+    let is_text = |text: &&str| !may_be_protobuf || protobuf::decode_texts(text.as_bytes()).is_none();
+    let Some(text) = as_text(data).filter(is_text) else {
+        return protobuf::decode_texts(data).as_deref().and_then(displayable);
+    };
+    if text.trim_start().starts_with('{') {
+        return json_client(name, text).as_deref().and_then(displayable).or_else(|| displayable(text));
+    }
+    // kazoo's semaphore passes the `repr` of the identifier's bytes to its inner lock.
+    match python_bytes(text).filter(|_| kind == MemberKind::KazooLock) {
+        Some(inner) => displayable(&inner),
+        None => displayable(text),
+    }
+}
+
+fn json_client(name: &str, text: &str) -> Option<String> {
+    fn field<'a>(json: &'a Value, key: &str) -> Option<&'a str> {
+        json.get(key)?.as_str().filter(|text| !text.is_empty())
+    }
+
+    let json: Value = serde_json::from_str(text).ok()?;
+    // Kafka's `/controller`.
+    if let Some(broker) = json.get("brokerid").and_then(Value::as_i64) {
+        return Some(format!("broker {broker}"));
+    }
+    // A member of Patroni, whose znode has its name.
+    if json.get("conn_url").is_some() {
+        return Some(name.to_owned());
+    }
+    // A broker of Kafka, whose znode has its id.
+    if let (Some(host), Some(port)) = (field(&json, "host"), json.get("port").and_then(Value::as_i64)) {
+        return Some(format!("{name} ({host}:{port})"));
+    }
+    let client = JSON_FIELDS.iter().find_map(|key| field(&json, key))?;
+    Some(match field(&json, "UserName").filter(|_| json.get("HostName").is_some()) {
+        Some(user) => format!("{user}@{client}"),
+        None => client.to_owned(),
+    })
+}
+
+/// The client and the statement in the data of a lock of Hive 2: `queryId:time in ms:mode:statement:client's address`. Source:
+/// Hive 2.3.7, `HiveLockObjectData.toString`. The statement may contain colons.
+fn hive_client(text: &str) -> Option<String> {
+    let mut parts = text.splitn(4, ':');
+    let (query, time, mode, rest) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    time.bytes().all(|byte| byte.is_ascii_digit()).then_some(())?;
+    let (statement, client) = rest.rsplit_once(':')?;
+    let client = if client.is_empty() { "unknown client" } else { client };
+    Some(format!("{client}, query {query} ({mode}): {}", statement.trim()))
+}
+
+/// The text in Python's `repr` of UTF-8 bytes, for example `b'caf\xc3\xa9'`.
+fn python_bytes(text: &str) -> Option<String> {
+    let quoted = text.trim().strip_prefix('b')?;
+    let quote = quoted.chars().next().filter(|quote| matches!(quote, '\'' | '"'))?;
+    let inner = quoted.strip_prefix(quote)?.strip_suffix(quote)?;
+    let mut bytes = Vec::with_capacity(inner.len());
+    let mut rest = inner.as_bytes();
+    while let [first, after @ ..] = rest {
+        rest = after;
+        let byte = match (first, after) {
+            (b'\\', [b'x', high, low, after @ ..]) => {
+                rest = after;
+                let digit =
+                    |digit: &u8| char::from(*digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
+                digit(high)? * 16 + digit(low)?
+            }
+            (b'\\', [escaped, after @ ..]) => {
+                rest = after;
+                match escaped {
+                    b'n' => b'\n',
+                    b'r' => b'\r',
+                    b't' => b'\t',
+                    other => *other,
+                }
+            }
+            (byte, _) => *byte,
+        };
+        bytes.push(byte);
+    }
+    String::from_utf8(bytes).ok()
+}
+
+/// The node in the name of a candidate of Solr: `<session>-<node>-n_<seq>`. The node contains dashes and the session may begin with
+/// one. Source: Solr 9, `LeaderElector.getNodeName`.
+fn solr_node(name: &str) -> Option<&str> {
+    let (node, _) = name.rsplit_once("-n_")?;
+    let (session, node) = node.strip_prefix('-').unwrap_or(node).split_once('-')?;
+    session.bytes().all(|byte| byte.is_ascii_digit()).then_some(node)
+}
+
+/// Whether data is the random token by which Symfony's Lock knows its own znode: 32 bytes in base64. Source: Symfony 6,
+/// `Lock\Key` and `ZookeeperStore.getUniqueToken`.
+pub(crate) fn is_symfony_token(data: &[u8]) -> bool {
+    data.len() == 44
+        && data.ends_with(b"=")
+        && data[..43].iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'))
+}
+
+pub(super) fn as_text(data: &[u8]) -> Option<&str> {
+    match std::str::from_utf8(data) {
+        Ok(text) => Some(text),
+        // The mirror truncates long data, perhaps within a character.
+        Err(error) if error.error_len().is_none() => {
+            std::str::from_utf8(data.get(..error.valid_up_to())?).ok()
+        }
+        Err(_) => None,
+    }
+}
+
+/// A text that is safe to show: trimmed, control characters escaped, truncated. `None` if nothing is left.
+pub(crate) fn displayable(text: &str) -> Option<String> {
+    let mut shown = String::new();
+    let mut length = 0;
+    for c in text.trim().chars() {
+        let escaped = c.is_control()
+            || matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        let width = if escaped { c.escape_unicode().count() } else { 1 };
+        if length + width > MAX_CHARS {
+            break;
+        }
+        length += width;
+        if escaped {
+            shown.extend(c.escape_unicode());
+        } else {
+            shown.push(c);
+        }
+    }
+    (!shown.is_empty()).then_some(shown)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn identity_is_decoded_and_escaped() {
+        let cases: [(&[u8], Option<&str>); 10] = [
+            (b"", None),
+            (b"  worker-1\n", Some("worker-1")),
+            (b"b'host-C'", Some("host-C")),
+            (b"b''", None),
+            (br"b'caf\xc3\xa9 \\'", Some("caf\u{e9} \\")),
+            (br#"b"it's""#, Some("it's")),
+            (br"b'\xff'", Some(r"b'\xff'")),
+            (br"b'\x", Some(r"b'\x")),
+            (b"a\x1b[31m", Some("a\\u{1b}[31m")),
+            (b"\xff\xfe", None),
+        ];
+        for (data, shown) in cases {
+            assert_eq!(decode_identity(MemberKind::KazooLock, "", data).as_deref(), shown, "{data:?}");
+        }
+        assert_eq!(decode_identity(MemberKind::CuratorLock, "", b"__REVOKE__"), None);
+        assert_eq!(decode_identity(MemberKind::CuratorLock, "", b"b'host-C'").as_deref(), Some("b'host-C'"));
+        assert_eq!(decode_identity(MemberKind::ApacheLock, "", &[0x12, 0x34]), None);
+        assert_eq!(
+            decode_identity(MemberKind::CuratorLock, "", "é".repeat(300).as_bytes()).unwrap().chars().count(),
+            200
+        );
+        assert_eq!(decode_identity(MemberKind::CuratorLock, "", &"aé".as_bytes()[..2]).as_deref(), Some("a"));
+    }
+
+    #[test]
+    fn identity_of_each_system_is_decoded() {
+        let solr = "72057634818818361-10.0.0.1:8983_solr-core_node2-n_0000000003";
+        assert_eq!(
+            decode_identity(MemberKind::SolrCandidate, solr, b"").unwrap(),
+            "10.0.0.1:8983_solr-core_node2"
+        );
+        assert_eq!(
+            decode_identity(MemberKind::SolrCandidate, &format!("-{solr}"), b"").unwrap(),
+            "10.0.0.1:8983_solr-core_node2"
+        );
+        let hive = b"hive_2026_1:1795473142000:EXPLICIT:lock table t: shared:10.0.0.5";
+        assert_eq!(
+            decode_identity(MemberKind::HiveLock, "", hive).unwrap(),
+            "10.0.0.5, query hive_2026_1 (EXPLICIT): lock table t: shared"
+        );
+        let controller = br#"{"version":1,"brokerid":1,"timestamp":"1795473142000"}"#;
+        assert_eq!(decode_identity(MemberKind::Ephemeral, "controller", controller).unwrap(), "broker 1");
+        let broker =
+            br#"{"features":{},"endpoints":["PLAINTEXT://kafka-1:9092"],"host":"kafka-1","port":9092}"#;
+        assert_eq!(decode_identity(MemberKind::Ephemeral, "1", broker).unwrap(), "1 (kafka-1:9092)");
+        let lease = br#"{"version": 1, "holder": "holder-A", "end": "2026-11-23T22:04:55"}"#;
+        assert_eq!(decode_identity(MemberKind::Ephemeral, "lease_holder", lease).unwrap(), "holder-A");
+        // Hadoop's ActiveNodeInfo: nameservice 1, namenode 2, host 3, port 4, ZKFC's port 5.
+        let hadoop = b"\n\x09mycluster\x12\x03nn1\x1a\x06host-1 \xd4>(\xd3>";
+        assert_eq!(
+            decode_identity(MemberKind::Ephemeral, "", hadoop).unwrap(),
+            "mycluster nn1 host-1 8020 8019"
+        );
+        // HBase's master: a magic byte, the length and text of its id, `PBUF`, Master { server name, version }.
+        let hbase = b"\xff\0\0\0\x02idPBUF\n\x0e\n\x06host-1\x10\x80\xfd\x03\x18\x07";
+        assert_eq!(decode_identity(MemberKind::Ephemeral, "master", hbase).unwrap(), "host-1 65152 7");
+        assert_eq!(decode_identity(MemberKind::Ephemeral, "", b"\n\x02ab"), Some("ab".to_owned()));
+        assert_eq!(decode_identity(MemberKind::Ephemeral, "", b"\nplain\n"), Some("plain".to_owned()));
+    }
+}

@@ -1,0 +1,245 @@
+//! The kinds of children that recipes create. They are recognised by their names.
+
+use zooscope_protocol::{LockMode, SessionId};
+
+use crate::tree::{Name, Znode};
+
+/// The naming scheme of the members of a recipe. Ephemeral unless it says otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum MemberKind {
+    /// `<32 hex>__lock__<seq>` and `<32 hex>__rlock__<seq>`, of kazoo.
+    KazooLock,
+    /// `<32 hex>`: kazoo semaphore leases and double barriers.
+    KazooLease,
+    /// `entry-<3 digits>-<seq>`, persistent, of kazoo's queues.
+    KazooEntry,
+    /// The same name, where a consumer has taken the entry.
+    KazooTaken,
+    /// `_c_<uuid>-lock-<seq>`, of Curator.
+    CuratorLock,
+    /// `_c_<uuid>-__READ__<seq>` and `_c_<uuid>-__WRIT__<seq>`, of Curator.
+    CuratorReadWrite,
+    /// `_c_<uuid>-latch-<seq>`, of Curator.
+    CuratorLatch,
+    /// `_c_<uuid>-lease-<seq>`, of Curator.
+    CuratorLease,
+    /// `queue-<seq>` with or without an id, a time or a priority, persistent and framed, of Curator.
+    CuratorItem,
+    /// `queue-<seq><seq>` and longer, persistent and framed: a Curator consumer returned an item, and its old name became the prefix of the
+    /// new one.
+    CuratorGrown,
+    /// The name of an item in a queue's lock path.
+    CuratorItemLock,
+    /// `qn-<seq>`, persistent, of Curator and of ZooKeeper's own recipes.
+    SimpleItem,
+    /// `qnr-<seq>`, of Solr: the answer to a request.
+    SolrAnswer,
+    /// `_c_<32 hex>-lock-<seq>`, of go-zookeeper.
+    GoLock,
+    /// `x-<session in decimal>-<seq>`, with the data `12 34`, of ZooKeeper's Java recipes.
+    ApacheLock,
+    /// `n_<seq>`, of ZooKeeper's Java recipes.
+    ApacheCandidate,
+    /// `x-<session in hex>-<seq>`, of ZooKeeper's C recipes.
+    NativeLock,
+    /// `n-<seq>`, `lock-<seq>` and `<anything>-lock-<seq>`, of zookeeper-client (Rust) among others.
+    ClientLock,
+    /// `<32 hex>__party__`, of kazoo.
+    KazooParty,
+    /// `<32 hex>-<identifier>`, with the identifier as its data, of kazoo.
+    KazooShallow,
+    /// `<uuid>`: a member of a Curator double barrier.
+    CuratorParticipant,
+    /// `lock-<32 hex>-<seq>`, of aiozk.
+    AiozkLock,
+    /// `read-<32 hex>-<seq>` and `write-<32 hex>-<seq>`, of aiozk.
+    AiozkReadWrite,
+    /// `candidate-<32 hex>-<seq>`, of aiozk.
+    AiozkCandidate,
+    /// `lease-<32 hex>-<seq>`, of aiozk.
+    AiozkLease,
+    /// `worker-<32 hex>-<seq>`, of aiozk's double barrier.
+    AiozkWorker,
+    /// `<any other label>-<32 hex>-<seq>`, of aiozk's party.
+    AiozkMember,
+    /// `latch-<id>-<seq>`, of the `zookeeper` crate.
+    CrateLatch,
+    /// `ex<seq>` and `sh<seq>`, of zk (Ruby).
+    RubyLock,
+    /// `sem<seq>`, of zk (Ruby).
+    RubySemaphore,
+    /// `ballot<seq>`, of zk (Ruby).
+    RubyBallot,
+    /// `message<seq>`, persistent, of zk (Ruby).
+    RubyMessage,
+    /// `<session in decimal>-<node>-n_<seq>`, of Solr.
+    SolrCandidate,
+    /// `queue-<seq>`, persistent, whose data begins with a format version, of ClickHouse.
+    ClickhouseEntry,
+    /// `query-<seq>`, persistent, whose data begins with a version, of ClickHouse.
+    ClickhouseQuery,
+    /// `leader_election-<seq>`, of ClickHouse.
+    ClickhouseCandidate,
+    /// `LOCK-SHARED-<seq>` and the like, of Hive.
+    HiveLock,
+    /// `read-<seq>` and `write-<seq>`, of HBase and of the lock in ZooKeeper's documentation.
+    SharedLock,
+    /// `info_<seq>` and `json.info_<seq>`, of Mesos.
+    MesosMaster,
+    /// `V_<seq>`, of BookKeeper.
+    BookkeeperVote,
+    /// `urL<id of a ledger>`, of BookKeeper.
+    LedgerLock,
+    /// `zlock#<uuid>#<seq>`, of Accumulo.
+    AccumuloLock,
+    /// `<uuid>_<seq>`, of the `zookeeper-async` crate.
+    UuidLock,
+    /// `job<seq>`, persistent, with JSON that has a `uuid`, of TaskFlow.
+    TaskflowJob,
+    /// `job<seq>.lock`, of TaskFlow: a worker has claimed the job.
+    TaskflowClaim,
+    /// `<seq>` alone, ephemeral, of Vitess among others.
+    BareLock,
+    /// Any other name with a number.
+    Sequential,
+    /// Any other name without a number.
+    Ephemeral,
+    /// `letter-<8 digits of a hash>-<the item's czxid, 19 digits>`, persistent, of this console.
+    DeadLetter,
+    /// Contenders of a declared recipe.
+    DeclaredMember,
+    /// Items of a declared queue.
+    DeclaredItem,
+    /// Items of a declared priority queue.
+    DeclaredPriorityItem,
+}
+
+/// What the name of a Curator item contains besides its number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ItemNameShape {
+    Plain,
+    Id,
+    /// A time in this century. Consumers do not take the item earlier.
+    Delay,
+    /// A time in another century, or an id.
+    Hex,
+    Priority,
+}
+
+/// The position of a member among those of its kind. They are compared field by field.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Position {
+    /// Compared before the number: a priority, a time in milliseconds, a czxid, or 0.
+    pub(crate) primary: i64,
+    pub(crate) sequence: i32,
+    /// A writer is before a reader with the same number.
+    pub(crate) mode: LockMode,
+    pub(crate) name: Name,
+}
+
+/// A child of a known kind.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ClassifiedChild {
+    pub(crate) kind: MemberKind,
+    pub(crate) shape: ItemNameShape,
+    pub(crate) position: Position,
+    pub(crate) session: Option<SessionId>,
+}
+
+impl MemberKind {
+    /// Whether its members contend, so it matters which session owns them.
+    pub(crate) fn contends(self) -> bool {
+        !matches!(
+            self,
+            Self::KazooEntry
+                | Self::KazooTaken
+                | Self::CuratorItem
+                | Self::CuratorGrown
+                | Self::CuratorItemLock
+                | Self::SimpleItem
+                | Self::SolrAnswer
+                | Self::RubyMessage
+                | Self::ClickhouseEntry
+                | Self::ClickhouseQuery
+                | Self::TaskflowJob
+                | Self::TaskflowClaim
+                | Self::DeadLetter
+                | Self::DeclaredItem
+                | Self::DeclaredPriorityItem
+        )
+    }
+
+    /// Whether the members can have another order than that of their creation.
+    pub(crate) fn has_priorities(self) -> bool {
+        matches!(self, Self::KazooEntry | Self::CuratorItem | Self::DeclaredPriorityItem)
+    }
+
+    pub(crate) fn is_declared(self) -> bool {
+        matches!(self, Self::DeclaredMember | Self::DeclaredItem | Self::DeclaredPriorityItem)
+    }
+
+    /// Whether each waiter is known to watch its predecessor, with a data or an exists watch: observed, or read in the library's source.
+    pub(crate) fn watches_predecessor(self) -> bool {
+        matches!(
+            self,
+            Self::KazooLock
+                | Self::CuratorLock
+                | Self::CuratorReadWrite
+                | Self::CuratorLatch
+                | Self::GoLock
+                | Self::ApacheLock
+                | Self::NativeLock
+                | Self::AiozkLock
+                | Self::AiozkReadWrite
+                | Self::AiozkCandidate
+                | Self::SolrCandidate
+                | Self::ClickhouseCandidate
+        )
+    }
+
+    /// Whether ZooKeeper numbers the members. If not, they are in the order of their creation.
+    pub(crate) fn is_numbered(self) -> bool {
+        !matches!(
+            self,
+            Self::KazooLease
+                | Self::KazooParty
+                | Self::KazooShallow
+                | Self::CuratorParticipant
+                | Self::LedgerLock
+                | Self::DeadLetter
+                | Self::Ephemeral
+        )
+    }
+
+    /// Whether other directories are expected beside the members, such as the partitions of a table.
+    pub(crate) fn allows_subdirectories(self) -> bool {
+        matches!(self, Self::HiveLock | Self::MesosMaster)
+    }
+
+    /// Whether the recipe created a znode with the [companion's name](Self::companion_name): a leader's acknowledgement is ephemeral, the
+    /// znode that opens a barrier persistent.
+    pub(crate) fn is_companion(self, znode: &Znode) -> bool {
+        znode.stat().owner().is_some() == (self == Self::RubyBallot)
+    }
+
+    /// The kind of the markers that a recipe creates beside its items while they are processed.
+    pub(crate) fn marker_kind(self) -> Option<Self> {
+        match self {
+            Self::SimpleItem => Some(Self::SolrAnswer),
+            Self::TaskflowJob => Some(Self::TaskflowClaim),
+            _ => None,
+        }
+    }
+
+    /// The name of a child that the recipe creates beside the members.
+    pub(crate) fn companion_name(self) -> Option<&'static str> {
+        match self {
+            Self::RubyBallot => Some("leader_ack"),
+            Self::AiozkWorker => Some("sentinel"),
+            Self::KazooLease | Self::CuratorParticipant => Some("ready"),
+            // tooz keeps the election of a group in the group's directory.
+            Self::Ephemeral => Some("leader"),
+            _ => None,
+        }
+    }
+}

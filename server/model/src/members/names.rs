@@ -1,0 +1,312 @@
+//! Classifies znodes by their names. If two programs use the same names, the first bytes of the data decide.
+
+use zooscope_protocol::{Item, LockMode, SessionId};
+
+use super::sequence;
+use super::{ClassifiedChild, ItemNameShape, MemberKind, Position};
+use crate::tree::{Name, Znode};
+
+/// The ending of the znode that claims a job of TaskFlow, after the name of the job.
+pub(crate) const TASKFLOW_CLAIM_SUFFIX: &str = ".lock";
+
+/// A number in this range is the time of an item in a delay queue, not an id: the years 2001 to 2100, in milliseconds.
+pub(crate) const DELAY_QUEUE_TIMES: std::ops::Range<i64> = 978_307_200_000..4_133_980_800_000;
+
+pub(crate) const DEAD_LETTER_PREFIX: &str = "letter-";
+
+/// Classifies a child by its name. `None` if no recipe uses such names.
+pub(super) fn classify(name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
+    let last = *name.as_bytes().last()?;
+    let session = znode.stat().owner();
+    // Persistent members end with a digit or are kazoo semaphore leases. Most znodes are neither, so skip them early.
+    if session.is_none() && !last.is_ascii_digit() && name.len() != 32 {
+        return None;
+    }
+    let child = NamedZnode { name, znode, session };
+    match name.as_bytes()[0] {
+        // Other names with a guid are those of Curator's `PersistentNode`, which does not contend.
+        b'_' if name.starts_with("_c_") => return child.protected(),
+        b'e' if name.starts_with("entry-") => child.kazoo_entry(),
+        b'q' => child.queue_item(),
+        b'l' if name.starts_with(DEAD_LETTER_PREFIX) => child.dead_letter(),
+        _ => None,
+    }
+    .or_else(|| child.kazoo())
+    .or_else(|| if last.is_ascii_digit() { child.numbered() } else { None })
+    .or_else(|| child.unnumbered())
+}
+
+struct NamedZnode<'a> {
+    name: &'a Name,
+    znode: &'a Znode,
+    session: Option<SessionId>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lifetime {
+    Ephemeral,
+    Persistent,
+    Any,
+}
+
+/// The names that are a constant prefix and a number.
+const KNOWN_PREFIXES: [(&str, Lifetime, MemberKind, LockMode); 20] = [
+    ("", Lifetime::Ephemeral, MemberKind::BareLock, LockMode::Exclusive),
+    ("n_", Lifetime::Ephemeral, MemberKind::ApacheCandidate, LockMode::Candidate),
+    ("n-", Lifetime::Ephemeral, MemberKind::ClientLock, LockMode::Exclusive),
+    ("read-", Lifetime::Ephemeral, MemberKind::SharedLock, LockMode::Read),
+    ("write-", Lifetime::Ephemeral, MemberKind::SharedLock, LockMode::Write),
+    ("ex", Lifetime::Ephemeral, MemberKind::RubyLock, LockMode::Write),
+    ("sh", Lifetime::Ephemeral, MemberKind::RubyLock, LockMode::Read),
+    ("sem", Lifetime::Ephemeral, MemberKind::RubySemaphore, LockMode::Lease),
+    ("ballot", Lifetime::Ephemeral, MemberKind::RubyBallot, LockMode::Candidate),
+    ("message", Lifetime::Persistent, MemberKind::RubyMessage, LockMode::Exclusive),
+    ("V_", Lifetime::Ephemeral, MemberKind::BookkeeperVote, LockMode::Candidate),
+    ("info_", Lifetime::Ephemeral, MemberKind::MesosMaster, LockMode::Candidate),
+    ("json.info_", Lifetime::Ephemeral, MemberKind::MesosMaster, LockMode::Candidate),
+    ("leader_election-", Lifetime::Ephemeral, MemberKind::ClickhouseCandidate, LockMode::Candidate),
+    ("query-", Lifetime::Persistent, MemberKind::ClickhouseQuery, LockMode::Exclusive),
+    ("job", Lifetime::Persistent, MemberKind::TaskflowJob, LockMode::Exclusive),
+    ("LOCK-SHARED-", Lifetime::Any, MemberKind::HiveLock, LockMode::Read),
+    ("LOCK-EXCLUSIVE-", Lifetime::Any, MemberKind::HiveLock, LockMode::Write),
+    ("LOCK-SEMI_SHARED-", Lifetime::Any, MemberKind::HiveLock, LockMode::Write),
+    ("lock-", Lifetime::Ephemeral, MemberKind::ClientLock, LockMode::Exclusive),
+];
+
+impl NamedZnode<'_> {
+    fn member(&self, kind: MemberKind, mode: LockMode, primary: i64, sequence: i32) -> ClassifiedChild {
+        let position = Position { primary, sequence, mode, name: self.name.clone() };
+        ClassifiedChild { kind, shape: ItemNameShape::Plain, position, session: self.session }
+    }
+
+    /// An ephemeral member without a number. Its position is its czxid.
+    fn unnumbered_member(&self, kind: MemberKind) -> Option<ClassifiedChild> {
+        let czxid = self.znode.stat().czxid.0;
+        self.session.map(|_| self.member(kind, LockMode::Lease, czxid, 0))
+    }
+
+    /// Names that begin with a guid, by which Curator and go-zookeeper find their znode after a lost connection.
+    fn protected(&self) -> Option<ClassifiedChild> {
+        let rest = self.name.strip_prefix("_c_").filter(|_| self.session.is_some())?;
+        if let Some((_, rest)) = rest.split_at_checked(36).filter(|(guid, _)| is_uuid(guid)) {
+            let (kind, mode, number) = [
+                ("-lock-", MemberKind::CuratorLock, LockMode::Exclusive),
+                ("-__WRIT__", MemberKind::CuratorReadWrite, LockMode::Write),
+                ("-__READ__", MemberKind::CuratorReadWrite, LockMode::Read),
+                ("-latch-", MemberKind::CuratorLatch, LockMode::Candidate),
+                ("-lease-", MemberKind::CuratorLease, LockMode::Lease),
+            ]
+            .into_iter()
+            .find_map(|(infix, kind, mode)| {
+                Some((kind, mode, sequence::parse(rest.strip_prefix(infix)?)?))
+            })?;
+            return Some(self.member(kind, mode, 0, number));
+        }
+        let (_, rest) = rest.split_at_checked(32).filter(|(guid, _)| is_hex(guid))?;
+        let number = sequence::parse(rest.strip_prefix("-lock-")?)?;
+        Some(self.member(MemberKind::GoLock, LockMode::Exclusive, 0, number))
+    }
+
+    fn kazoo(&self) -> Option<ClassifiedChild> {
+        let (_, rest) = self.name.split_at_checked(32).filter(|(guid, _)| is_hex(guid))?;
+        let lock = |number, mode| Some(self.member(MemberKind::KazooLock, mode, 0, sequence::parse(number)?));
+        if let Some(number) = rest.strip_prefix("__lock__") {
+            return lock(number, LockMode::Write);
+        }
+        if let Some(number) = rest.strip_prefix("__rlock__") {
+            return lock(number, LockMode::Read);
+        }
+        match rest {
+            // Salt makes them persistent.
+            "" => Some(self.member(MemberKind::KazooLease, LockMode::Lease, self.znode.stat().czxid.0, 0)),
+            "__party__" => self.unnumbered_member(MemberKind::KazooParty),
+            _ => {
+                let identifier = rest.strip_prefix('-').filter(|identifier| !identifier.is_empty())?;
+                let is_data = identifier.as_bytes() == self.znode.data();
+                is_data.then(|| self.unnumbered_member(MemberKind::KazooShallow))?
+            }
+        }
+    }
+
+    fn kazoo_entry(&self) -> Option<ClassifiedChild> {
+        let (priority, number) = self.name.strip_prefix("entry-")?.split_at_checked(3)?;
+        let number = sequence::parse(number.strip_prefix('-')?)?;
+        let kind = if self.session.is_some() { MemberKind::KazooTaken } else { MemberKind::KazooEntry };
+        Some(self.member(kind, LockMode::Exclusive, parse_digits(priority)?, number))
+    }
+
+    fn dead_letter(&self) -> Option<ClassifiedChild> {
+        let (hash, czxid) = self.name.strip_prefix(DEAD_LETTER_PREFIX)?.split_once('-')?;
+        let fits = hash.len() == 8 && is_hex(hash) && czxid.len() == 19 && self.session.is_none();
+        let czxid = parse_digits(czxid).filter(|_| fits)?;
+        Some(self.member(MemberKind::DeadLetter, LockMode::Exclusive, czxid, 0))
+    }
+
+    fn queue_item(&self) -> Option<ClassifiedChild> {
+        let item = |kind, primary, number| self.member(kind, LockMode::Exclusive, primary, number);
+        if let Some(number) = self.name.strip_prefix("qn-") {
+            let number = sequence::parse(number).filter(|_| self.session.is_none())?;
+            return Some(item(MemberKind::SimpleItem, 0, number));
+        }
+        if let Some(number) = self.name.strip_prefix("qnr-") {
+            return Some(item(MemberKind::SolrAnswer, 0, sequence::parse(number)?));
+        }
+        let rest = self.name.strip_prefix("queue-")?;
+        let data = self.znode.data();
+        let is_framed = self.session.is_none() && data.starts_with(&Item::CURATOR_FRAME);
+        let has_numbers = rest.len() >= 20 && rest.len().is_multiple_of(10);
+        if is_framed && has_numbers && rest.bytes().all(|byte| byte.is_ascii_digit()) {
+            let number = sequence::parse(&rest[rest.len() - 10..])?;
+            return Some(item(MemberKind::CuratorGrown, 0, number));
+        }
+        let (shape, primary, number) = parse_curator_item(rest)?;
+        let kind = match self.session {
+            Some(_) => MemberKind::CuratorItemLock,
+            None if is_framed => MemberKind::CuratorItem,
+            None if data.starts_with(b"format version: ") && shape == ItemNameShape::Plain => {
+                return Some(item(MemberKind::ClickhouseEntry, 0, number));
+            }
+            None => return None,
+        };
+        Some(ClassifiedChild { shape, ..item(kind, primary, number) })
+    }
+
+    fn numbered(&self) -> Option<ClassifiedChild> {
+        // These digits are the id of a ledger, not a sequence number.
+        if self.name.strip_prefix("urL").is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_digit())) {
+            return self.unnumbered_member(MemberKind::LedgerLock);
+        }
+        let (label, number) = sequence::split(self.name)?;
+        if let Some((_, lifetime, kind, mode)) = KNOWN_PREFIXES.iter().find(|(prefix, ..)| *prefix == label) {
+            let data = self.znode.data();
+            let fits = match lifetime {
+                Lifetime::Ephemeral => self.session.is_some(),
+                Lifetime::Persistent => self.session.is_none(),
+                Lifetime::Any => true,
+            } && match kind {
+                MemberKind::ClickhouseQuery => data.starts_with(b"version: "),
+                MemberKind::TaskflowJob => {
+                    data.starts_with(b"{") && data.windows(7).any(|part| part == b"\"uuid\":")
+                }
+                _ => true,
+            };
+            return fits.then(|| self.member(*kind, *mode, 0, number));
+        }
+        let (kind, mode) = label_with_session(label, self.session?, self.znode)
+            .or_else(|| aiozk_label(label))
+            .or_else(|| other_label(label))
+            .unwrap_or((MemberKind::Sequential, LockMode::Exclusive));
+        Some(self.member(kind, mode, 0, number))
+    }
+
+    fn unnumbered(&self) -> Option<ClassifiedChild> {
+        let job = self.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX).and_then(sequence::split);
+        if let Some(("job", number)) = job {
+            return self
+                .session
+                .map(|_| self.member(MemberKind::TaskflowClaim, LockMode::Exclusive, 0, number));
+        }
+        // The data of a participant of Curator's double barrier is its address. A uuid with JSON is a service.
+        let is_participant = is_uuid(self.name) && !self.znode.data().starts_with(b"{");
+        self.unnumbered_member(if is_participant {
+            MemberKind::CuratorParticipant
+        } else {
+            MemberKind::Ephemeral
+        })
+    }
+}
+
+/// Labels that contain the owner of the znode: `x-<session>-` and `<session>-<node>-n_`.
+fn label_with_session(label: &str, session: SessionId, znode: &Znode) -> Option<(MemberKind, LockMode)> {
+    if let Some(owner) = label.strip_prefix("x-") {
+        let owner = owner.strip_suffix('-')?;
+        if owner == format!("{:016x}", session.0) {
+            return Some((MemberKind::NativeLock, LockMode::Exclusive));
+        }
+        // `WriteLock` writes these two bytes into each of its znodes. Other programs use its names without them.
+        let is_write_lock = znode.data() == [0x12, 0x34] || !znode.readable();
+        let kind = if is_write_lock { MemberKind::ApacheLock } else { MemberKind::ClientLock };
+        return (owner == session.0.to_string()).then_some((kind, LockMode::Exclusive));
+    }
+    let node = label.strip_suffix("-n_")?.strip_prefix(session.0.to_string().as_str())?.strip_prefix('-')?;
+    (!node.is_empty()).then_some((MemberKind::SolrCandidate, LockMode::Candidate))
+}
+
+/// `<label>-<32 hex>-` (`SequentialRecipe`).
+fn aiozk_label(label: &str) -> Option<(MemberKind, LockMode)> {
+    let (label, guid) = label.strip_suffix('-')?.rsplit_once('-')?;
+    if guid.len() != 32 || !is_hex(guid) || label.is_empty() {
+        return None;
+    }
+    Some(match label {
+        "lock" => (MemberKind::AiozkLock, LockMode::Exclusive),
+        "read" => (MemberKind::AiozkReadWrite, LockMode::Read),
+        "write" => (MemberKind::AiozkReadWrite, LockMode::Write),
+        "candidate" => (MemberKind::AiozkCandidate, LockMode::Candidate),
+        "lease" => (MemberKind::AiozkLease, LockMode::Lease),
+        "worker" => (MemberKind::AiozkWorker, LockMode::Lease),
+        _ => (MemberKind::AiozkMember, LockMode::Lease),
+    })
+}
+
+fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
+    if label.strip_suffix("lock-").is_some_and(|before| before.ends_with('-')) {
+        return Some((MemberKind::ClientLock, LockMode::Exclusive));
+    }
+    if label.strip_suffix('_').is_some_and(is_uuid) {
+        return Some((MemberKind::UuidLock, LockMode::Exclusive));
+    }
+    if let Some(id) = label.strip_prefix("latch-") {
+        return id.strip_suffix('-').map(|_| (MemberKind::CrateLatch, LockMode::Candidate));
+    }
+    let guid = label.strip_prefix("zlock#")?.strip_suffix('#')?;
+    is_uuid(guid).then_some((MemberKind::AccumuloLock, LockMode::Exclusive))
+}
+
+/// What follows `queue-` in the name of a Curator item: its shape, the sort key before its number, and its number.
+fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
+    // Curator compares names as texts. The first nine characters of a number or a priority have the same order as texts and as a hexadecimal
+    // number.
+    let sort_key = || rest.get(..9).and_then(|digits| i64::from_str_radix(digits, 16).ok()).unwrap_or(0);
+    if let Some((field, number)) = rest.strip_prefix('|').and_then(|rest| rest.rsplit_once('|')) {
+        let number = sequence::parse(number)?;
+        return Some(match parse_curator_time(field) {
+            Some(time) if DELAY_QUEUE_TIMES.contains(&time) => (ItemNameShape::Delay, time, number),
+            Some(time) => (ItemNameShape::Hex, time, number),
+            None => (ItemNameShape::Id, 0, number),
+        });
+    }
+    if let Some(number) = sequence::parse(rest) {
+        return Some((ItemNameShape::Plain, sort_key(), number));
+    }
+    let (priority, number) = rest.split_at_checked(9)?;
+    let is_priority = matches!(priority.as_bytes()[0], b'0' | b'1') && is_upper_hex(&priority[1..]);
+    is_priority.then(|| Some((ItemNameShape::Priority, sort_key(), sequence::parse(number)?)))?
+}
+
+/// The time of a Curator delay queue: milliseconds as `%08X`, so at least eight digits. An id may look the same; the other items of the
+/// queue decide. Curator reads numbers of more than 64 bits as 0.
+fn parse_curator_time(field: &str) -> Option<i64> {
+    (field.len() >= 8 && is_upper_hex(field)).then(|| i64::from_str_radix(field, 16).unwrap_or(0))
+}
+
+fn is_hex(text: &str) -> bool {
+    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+}
+
+fn is_upper_hex(text: &str) -> bool {
+    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'F'))
+}
+
+/// Whether a text is a UUID in lower case with dashes.
+pub(crate) fn is_uuid(text: &str) -> bool {
+    text.len() == 36
+        && text.bytes().enumerate().all(|(at, byte)| match at {
+            8 | 13 | 18 | 23 => byte == b'-',
+            _ => matches!(byte, b'0'..=b'9' | b'a'..=b'f'),
+        })
+}
+
+fn parse_digits(text: &str) -> Option<i64> {
+    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
+}

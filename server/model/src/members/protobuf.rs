@@ -1,0 +1,78 @@
+//! Protocol buffers of Hadoop, HBase and Mesos. Without the definition of the message only its texts and small numbers can be
+//! read, which are names, hosts and ports.
+
+const MAX_VALUES: usize = 8;
+const MAX_DEPTH: usize = 4;
+
+/// The texts and small numbers of a message in their order. `None` if data is not a message or has no text.
+pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
+    let mut found = Vec::new();
+    read(message(data), &mut found, MAX_DEPTH)?;
+    let text = found.iter().any(|value| !value.bytes().all(|byte| byte.is_ascii_digit()));
+    found.truncate(MAX_VALUES);
+    text.then(|| found.join(" "))
+}
+
+/// The message without HBase's header: `ff`, the length of an id, the id, `PBUF`.
+/// Source: HBase 1.x, `RecoverableZooKeeper.removeMetaData` and `ProtobufUtil.PB_MAGIC`.
+fn message(data: &[u8]) -> &[u8] {
+    let behind = || {
+        let (length, rest) = data.strip_prefix(&[0xff])?.split_first_chunk::<4>()?;
+        rest.get(usize::try_from(u32::from_be_bytes(*length)).ok()?..)
+    };
+    let data = behind().unwrap_or(data);
+    data.strip_prefix(b"PBUF").unwrap_or(data)
+}
+
+/// Reads all fields. `None` if data is not a message.
+fn read(mut data: &[u8], found: &mut Vec<String>, depth: usize) -> Option<()> {
+    while !data.is_empty() {
+        let tag = varint(&mut data)?;
+        if tag >> 3 == 0 {
+            return None;
+        }
+        match tag & 7 {
+            0 => {
+                let number = varint(&mut data)?;
+                // A port; a larger number is a time or random.
+                if number < 1 << 20 {
+                    found.push(number.to_string());
+                }
+            }
+            1 => data = data.get(8..)?,
+            2 => {
+                let length = usize::try_from(varint(&mut data)?).ok()?;
+                let field;
+                (field, data) = data.split_at_checked(length)?;
+                value(field, found, depth);
+            }
+            5 => data = data.get(4..)?,
+            _ => return None,
+        }
+    }
+    Some(())
+}
+
+fn value(field: &[u8], found: &mut Vec<String>, depth: usize) {
+    let text = std::str::from_utf8(field).ok().filter(|text| !text.chars().any(char::is_control));
+    if let Some(text) = text.filter(|text| !text.is_empty()) {
+        return found.push(text.to_owned());
+    }
+    let before = found.len();
+    if depth > 0 && read(field, found, depth - 1).is_none() {
+        found.truncate(before);
+    }
+}
+
+fn varint(data: &mut &[u8]) -> Option<u64> {
+    let mut number = 0_u64;
+    for at in 0..10 {
+        let (byte, rest) = data.split_first()?;
+        *data = rest;
+        number |= u64::from(byte & 0x7f).checked_shl(7 * at)?;
+        if byte & 0x80 == 0 {
+            return Some(number);
+        }
+    }
+    None
+}

@@ -1,0 +1,239 @@
+//! Which holders may be released, and why everything else at a lock is never deleted.
+//!
+//! Deleting a waiter resolves no deadlock, and its client may then believe that it holds (go-zookeeper) or wait forever (Apache's
+//! WriteLock). Deleting a znode in the inner lock of a semaphore blocks Curator's semaphore forever, and lets too many clients hold
+//! kazoo's.
+
+use std::collections::BTreeSet;
+
+use zooscope_protocol::action::{Confirmation, ExpectedZnode};
+use zooscope_protocol::{
+    Action, Confidence, LockKind, Member, MemberState, PlanMessage, Refusal, RefusalCode, Step, Timestamp,
+    ZnodePath,
+};
+
+use super::{Draft, expected_znode, identity_guards, not_allowed, target};
+use crate::directory_findings::blocking_child;
+use crate::holders::describe_member;
+use crate::members::{INNER_LOCK_SUFFIX, MemberKind};
+use crate::recipes::{DetectedLock, IdentityPin, outer_directory};
+use crate::state::ClusterState;
+use crate::tree::Znode;
+use crate::watch_analysis::HolderCheck;
+
+/// A contender with its lock.
+pub(super) struct LockMember<'a> {
+    pub(super) lock_path: ZnodePath,
+    pub(super) lock: &'a DetectedLock,
+    pub(super) member: Member,
+    pub(super) znode: &'a Znode,
+}
+
+impl<'a> LockMember<'a> {
+    pub(super) fn at(state: &'a ClusterState, path: &ZnodePath) -> Option<Self> {
+        let (lock_path, lock) = state.lock_of(path)?;
+        let member = lock.rule.member(&state.directory(&lock_path)?, path)?;
+        Some(Self { lock_path, lock, member, znode: state.tree.get(path)? })
+    }
+
+    /// The holder with this znode. Errors: it holds nothing, or the console does not act on its lock.
+    pub(super) fn holder(state: &'a ClusterState, path: &ZnodePath) -> Result<Self, Refusal> {
+        let (lock_path, lock) = state.lock_of(path).ok_or_else(|| no_contender(state, path))?;
+        if lock.rule.member_kind().and_then(MemberKind::companion_name) == Some(path.name()) {
+            return Err(not_allowed(
+                "this znode shows the participants of a double barrier that it is open. Without it, they could wait for each other \
+                 forever. End the process of a participant instead",
+            ));
+        }
+        if let Some(reason) = lock.recipe.hands_off {
+            return Err(not_allowed(reason));
+        }
+        if is_in_inner_lock(lock, &lock_path, path) {
+            return Err(not_allowed(
+                "this client waits in the inner lock of a semaphore. Deleting its znode would block a Curator semaphore forever, and let \
+                 too many clients hold a kazoo semaphore. Release one of the holders instead",
+            ));
+        }
+        let contender = Self::at(state, path).ok_or_else(|| no_contender(state, path))?;
+        let waiter_deleted = lock.release.waiter_deleted;
+        let not_holder = |reason: &str| Err(Refusal::new(RefusalCode::NotHolder, reason));
+        match contender.member.state {
+            MemberState::Holding => Ok(contender),
+            MemberState::Pending => not_holder(&format!(
+                "this lease is pending, so its client still waits and holds nothing. {waiter_deleted} Release a holder instead"
+            )),
+            MemberState::Present => Err(not_allowed(format!(
+                "this is a member of a group, so it holds nothing that could be released. {waiter_deleted}"
+            ))),
+            MemberState::Waiting => not_holder(&format!(
+                "this client waits for the lock and holds nothing. {waiter_deleted} Release the holder instead"
+            )),
+        }
+    }
+
+    pub(super) fn check_deletable(&self, state: &ClusterState) -> Result<(), Refusal> {
+        if self.znode.child_count() > 0 {
+            return Err(not_allowed(
+                "the znode has children, although contenders of this recipe have none; look at them first",
+            ));
+        }
+        self.check_certain()?;
+        if self.lock.release.pin == IdentityPin::Never {
+            return Err(not_allowed(format!(
+                "it is not known how a holder of this recipe reacts, or who gets the lock next. {}",
+                self.lock.release.waiter_deleted
+            )));
+        }
+        let directory = state.directory(&self.lock_path).ok_or_else(|| no_lock(&self.member.path))?;
+        if let Some(end) = self.lock.rule.lease_ended_at(&directory, state.at) {
+            return Err(not_allowed(format!(
+                "there is nothing to release: by its holder's clock, the lease ended at {end:#}, and the next client that asks gets it"
+            )));
+        }
+        if let Some(name) = blocking_child(&directory, &self.lock.rule) {
+            return Err(not_allowed(format!(
+                "`{name}` is in this lock's directory, but is not a contender. It can prevent the next client from getting the lock. Find \
+                 out what it is, and delete it first"
+            )));
+        }
+        if self.lock.recipe.declared.is_none() && self.check_watches(state) == Some(HolderCheck::Failed) {
+            return Err(self.holder_waits());
+        }
+        Ok(())
+    }
+
+    fn holder_waits(&self) -> Refusal {
+        let recipe = self.lock.recipe.names.first().copied().unwrap_or_default();
+        let detail = format!(
+            "ZooKeeper's watches show that {} waits for another client. So this lock does not work like `{recipe}`, and its holder is \
+             unknown. Declare a recipe for `{}` on the Recipes page first",
+            describe_member(&self.member),
+            self.lock_path
+        );
+        Refusal::new(RefusalCode::HolderWaits, detail)
+    }
+
+    /// Compares the holder with the servers' watches. `None` if there is no other contender, or if no session owns the znode.
+    pub(super) fn check_watches(&self, state: &ClusterState) -> Option<HolderCheck> {
+        let is_comparable = self.lock.counts.blocked > 0 && self.member.session.is_some();
+        is_comparable.then(|| state.watch_analysis.check_holder(&self.lock_path, &self.member, state.at))
+    }
+
+    /// Refuses a lock that only looks like one.
+    pub(super) fn check_certain(&self) -> Result<(), Refusal> {
+        if self.lock.recipe.confidence != Confidence::Likely {
+            return Ok(());
+        }
+        Err(not_allowed(format!(
+            "`{}` only looks like a lock: other programs create the same layout, and may react differently if a znode is deleted. If you \
+             know the program, declare its recipe",
+            self.lock_path
+        )))
+    }
+
+    /// The draft of an action on this znode. It is confirmed with the name of the lock.
+    pub(super) fn draft(&self) -> Draft {
+        let name = if self.lock_path.is_root() { "/" } else { self.lock_path.name() };
+        Draft {
+            guards: identity_guards(&target(self.member.path.clone(), self.znode)),
+            identities: vec![self.expected_znode()],
+            ..Draft::new(self.lock_path.clone(), Confirmation::by_name("the name of the lock", name))
+        }
+    }
+
+    pub(super) fn expected_znode(&self) -> ExpectedZnode {
+        expected_znode(&self.member.path, self.znode, self.member.identity.clone())
+    }
+
+    pub(super) fn delete_steps(&self, state: &ClusterState) -> Result<Vec<Step>, Refusal> {
+        let (path, version) = (self.member.path.clone(), self.member.version);
+        let delete = Step::Delete { path: path.clone(), version };
+        Ok(match self.lock.release.pin {
+            IdentityPin::UniqueName => vec![delete],
+            IdentityPin::Touch => vec![Step::Touch { path, version }, delete],
+            IdentityPin::Parent => {
+                let parent = path
+                    .parent()
+                    .and_then(|path| Some(Step::Pin { czxid: state.tree.get(&path)?.stat().czxid, path }));
+                vec![
+                    parent.ok_or_else(|| not_allowed("the znode has no parent that could be pinned"))?,
+                    delete,
+                ]
+            }
+            IdentityPin::Never => {
+                return Err(not_allowed("it is not known how a holder of this recipe reacts"));
+            }
+        })
+    }
+
+    /// The guards of a plan for a holder, besides those of its znode.
+    pub(super) fn holder_guards(&self) -> [PlanMessage; 2] {
+        let (code, sentence) = match self.lock.release.pin {
+            IdentityPin::UniqueName if self.lock.recipe.declared.is_some() => {
+                ("unique_name", "The declared recipe says that the name is never used twice.")
+            }
+            IdentityPin::UniqueName => ("unique_name", "The name contains a UUID that is never used twice."),
+            IdentityPin::Touch | IdentityPin::Never => (
+                "touched",
+                "The znode's own data is written back to it first, and the returned stat is compared with what was seen.",
+            ),
+            IdentityPin::Parent => (
+                "parent_pinned",
+                "The directory's own data is written back to it first, so that a recreated directory is noticed.",
+            ),
+        };
+        let holds = format!("{} holds the lock.", self.member.name);
+        [PlanMessage::new("still_holder", holds), PlanMessage::new(code, sentence)]
+    }
+}
+
+/// The locks that an action releases and whose watches must be requested first, because the last report is older than `oldest` or
+/// inconclusive.
+pub fn unchecked_locks(state: &ClusterState, action: &Action, oldest: Timestamp) -> BTreeSet<ZnodePath> {
+    const MAX_ZNODES: usize = 10_000;
+    let unchecked = |path: &ZnodePath| {
+        let holder = LockMember::holder(state, path).ok().filter(|holder| holder.check_certain().is_ok())?;
+        let is_old = state.watch_analysis.reported_at(&holder.lock_path).is_none_or(|at| at < oldest);
+        let check = holder.check_watches(state)?;
+        (is_old || check == HolderCheck::Pending).then_some(holder.lock_path)
+    };
+    match action {
+        Action::Release(target) => unchecked(&target.path).into_iter().collect(),
+        Action::Evict(target) => {
+            let owned = state.catalog.ephemerals.owned_by(target.session).take(MAX_ZNODES);
+            owned.filter_map(|(_, path)| unchecked(path)).collect()
+        }
+        _ => BTreeSet::new(),
+    }
+}
+
+fn no_lock(path: &ZnodePath) -> Refusal {
+    Refusal::new(RefusalCode::NoLock, format!("`{path}` is not a contender of a known lock"))
+}
+
+/// Why a znode that is not a contender is never deleted.
+fn no_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
+    let is_known = |path: &ZnodePath| state.lock(path).is_some() || state.queue(path).is_some();
+    if is_known(path) || outer_directory(path).is_some_and(|outer| is_known(&outer)) {
+        return not_allowed(
+            "this is the directory of a lock or queue. Deleting it would wake all waiters at once, and several of them could get the \
+             lock. Release a holder instead",
+        );
+    }
+    let taken = path.parent().filter(|parent| parent.name() == "taken").and_then(|taken| taken.parent());
+    if taken.is_some_and(|queue| state.queue(&queue).is_some()) {
+        let detail =
+            "this is the mark of an item that a consumer has taken: return the item on the queue's page";
+        return Refusal::new(RefusalCode::NoLock, detail);
+    }
+    no_lock(path)
+}
+
+/// Whether a znode is in the lock in which the waiters of a semaphore queue.
+pub(super) fn is_in_inner_lock(lock: &DetectedLock, lock_path: &ZnodePath, path: &ZnodePath) -> bool {
+    let is_inner = |directory: ZnodePath| {
+        directory != *lock_path
+            && (directory.name() == "locks" || directory.name().ends_with(INNER_LOCK_SUFFIX))
+    };
+    lock.kind == LockKind::Semaphore && path.parent().is_some_and(is_inner)
+}

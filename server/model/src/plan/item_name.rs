@@ -1,0 +1,162 @@
+//! The names of new items, by which their consumers order them.
+
+use zooscope_protocol::action::Due;
+use zooscope_protocol::{Item, PlanMessage, QueueKind, Refusal, Timestamp, ZnodePath};
+
+use super::items::{QueuedItem, not_item};
+use super::{bad_request, not_allowed};
+use crate::members::{DELAY_QUEUE_TIMES, MemberKind, sequence};
+use crate::recipes::DetectedQueue;
+
+pub(super) enum NewName {
+    /// A prefix, to which ZooKeeper appends a number.
+    Numbered(ZnodePath),
+    /// A whole name, with a free number that is lower than all others.
+    Free(ZnodePath),
+}
+
+pub(super) fn new_item_prefix(
+    queue: &DetectedQueue,
+    (priority, due, id): (Option<i32>, Option<Due>, Option<&str>),
+    now: Timestamp,
+) -> Result<String, Refusal> {
+    check_options(queue, priority.is_some(), due.is_some())?;
+    if id.is_some() && queue.kind != QueueKind::Id {
+        return Err(not_allowed("the items of this queue have no ids; omit `id`"));
+    }
+    Ok(match (queue.item_kind, queue.kind) {
+        (MemberKind::KazooEntry, _) => kazoo_prefix(priority.unwrap_or(100))?,
+        (MemberKind::CuratorItem, QueueKind::Priority) => priority_prefix(priority.unwrap_or(0)),
+        (MemberKind::CuratorItem, QueueKind::Delay) => delay_prefix(due.unwrap_or(Due::Now), now)?,
+        // Curator also replaces these characters.
+        (MemberKind::CuratorItem, QueueKind::Id) => {
+            format!("queue-|{}|", id.unwrap_or_default().replace(['/', '|'], "_"))
+        }
+        (MemberKind::CuratorItem, _) => "queue-".to_owned(),
+        (MemberKind::SimpleItem, _) => "qn-".to_owned(),
+        _ => {
+            return Err(not_allowed(
+                "the console does not know how the items of this queue are named and encoded",
+            ));
+        }
+    })
+}
+
+/// The prefix with which an item becomes the last one with this priority or time.
+pub(super) fn tail_prefix(
+    item: &QueuedItem<'_>,
+    priority: Option<i32>,
+    due: Option<Due>,
+    now: Timestamp,
+) -> Result<ZnodePath, Refusal> {
+    check_options(item.queue, priority.is_some(), due.is_some())?;
+    let name = match (item.queue.item_kind, priority, due) {
+        (_, None, None) => item.name_prefix()?.to_owned(),
+        (MemberKind::KazooEntry, Some(priority), _) => kazoo_prefix(priority)?,
+        (MemberKind::CuratorItem, Some(priority), _) => priority_prefix(priority),
+        (MemberKind::CuratorItem, None, Some(due)) => delay_prefix(due, now)?,
+        _ => {
+            return Err(not_allowed(
+                "the console does not know how this queue encodes priorities, so it cannot change them",
+            ));
+        }
+    };
+    item.sibling_path(&name)
+}
+
+/// The name with which an item becomes the first one, and a message if that changes its priority or time.
+pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMessage>), Refusal> {
+    let prefix = item.name_prefix()?;
+    let first = item.items.first().ok_or_else(|| not_item(&item.item.path))?;
+    if first.name == item.item.name {
+        return Err(not_allowed("the item is already the first of this queue"));
+    }
+    if item.queue.kind == QueueKind::Delay {
+        return earlier_time(item, &first);
+    }
+    let is_comparable = item.queue.kind == QueueKind::Id || has_prefix(item, &first, prefix);
+    if let Some(number) = first.sequence.filter(|number| is_comparable && *number > 0) {
+        let path = item.sibling_path(&format!("{prefix}{:010}", number - 1))?;
+        return Ok((NewName::Free(path), None));
+    }
+    let lower = first.priority.and_then(|priority| i32::try_from(priority).ok()?.checked_sub(1));
+    let name = lower.and_then(|lower| match item.queue.item_kind {
+        MemberKind::KazooEntry => Some((lower, kazoo_prefix(lower).ok()?)),
+        MemberKind::CuratorItem => Some((lower, priority_prefix(lower))),
+        _ => None,
+    });
+    let Some((priority, name)) = name else {
+        return Err(not_allowed(format!(
+            "the item cannot be placed before {}, because there is neither a lower number nor a lower priority. Move the items before \
+             this one to the tail instead",
+            first.name
+        )));
+    };
+    let sentence = format!(
+        "The item's priority changes to {priority}, and remains so. This places it before {}, which is first now.",
+        first.name
+    );
+    Ok((NewName::Numbered(item.sibling_path(&name)?), Some(PlanMessage::new("priority_changes", sentence))))
+}
+
+/// Whether the first item has this prefix and a number.
+fn has_prefix(item: &QueuedItem<'_>, first: &Item, prefix: &str) -> bool {
+    match &item.queue.recipe.declared {
+        None => sequence::split(&first.name).is_some_and(|(other, _)| other == prefix),
+        Some(declared) => declared.prefix(&first.name) == Some(prefix),
+    }
+}
+
+/// The name with the latest time before that of the first item of a delay queue.
+fn earlier_time(item: &QueuedItem<'_>, first: &Item) -> Result<(NewName, Option<PlanMessage>), Refusal> {
+    let time = first.not_before.map(|time| Timestamp(time.0 - 1));
+    let Some(time) = time.filter(|time| DELAY_QUEUE_TIMES.contains(&time.0)) else {
+        return Err(not_allowed(format!(
+            "{} is first and has no time, and no item with a time comes before it",
+            first.name
+        )));
+    };
+    let path = item.sibling_path(&time_prefix(time))?;
+    let sentence = format!("The item's time becomes {time}, right before that of {}.", first.name);
+    Ok((NewName::Numbered(path), Some(PlanMessage::new("time_changes", sentence))))
+}
+
+/// Refuses a priority or a time if the recipe has none.
+fn check_options(queue: &DetectedQueue, has_priority: bool, has_time: bool) -> Result<(), Refusal> {
+    let curator_kind = (queue.item_kind == MemberKind::CuratorItem).then_some(queue.kind);
+    let allows_priority =
+        matches!(queue.item_kind, MemberKind::KazooEntry | MemberKind::DeclaredPriorityItem)
+            || curator_kind == Some(QueueKind::Priority);
+    if has_priority && !allows_priority {
+        return Err(not_allowed("the items of this queue have no priorities; omit `priority`"));
+    }
+    if has_time && curator_kind != Some(QueueKind::Delay) {
+        return Err(not_allowed("the items of this queue have no time of their own; omit `not_before`"));
+    }
+    Ok(())
+}
+
+fn kazoo_prefix(priority: i32) -> Result<String, Refusal> {
+    if (0..=999).contains(&priority) {
+        return Ok(format!("entry-{priority:03}-"));
+    }
+    Err(bad_request("`priority` must be 0 to 999 in a kazoo queue"))
+}
+
+/// Source: `DistributedPriorityQueue.priorityToString` in Curator 5.7. Consumers compare the names as texts.
+fn priority_prefix(priority: i32) -> String {
+    format!("queue-{}{priority:08X}", if priority < 0 { '0' } else { '1' })
+}
+
+/// Source: `DistributedDelayQueue.epochToString` in Curator 5.7.
+fn time_prefix(time: Timestamp) -> String {
+    format!("queue-|{:08X}|", time.0)
+}
+
+fn delay_prefix(due: Due, now: Timestamp) -> Result<String, Refusal> {
+    let time = due.time().unwrap_or(now);
+    if DELAY_QUEUE_TIMES.contains(&time.0) {
+        return Ok(time_prefix(time));
+    }
+    Err(bad_request("`not_before` must be in the years 2001 to 2100"))
+}

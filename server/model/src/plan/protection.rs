@@ -1,0 +1,174 @@
+//! Which znodes an action may change directly. Members of locks and queues have their own actions, and znodes of other systems need a rule of
+//! the policy.
+
+use std::iter::successors;
+
+use zooscope_protocol::{Confidence, LockKind, Plan, PlanMessage, Refusal, ZnodePath};
+
+use super::holder::is_in_inner_lock;
+use super::not_allowed;
+use crate::members::{LOCK_PATH_SUFFIXES, MemberKind};
+use crate::queue_items::QueueItems;
+use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
+use crate::state::ClusterState;
+
+/// What is recognised at a directory.
+#[derive(Clone, Copy)]
+pub(super) enum Recognised<'a> {
+    Lock(&'a DetectedLock),
+    Queue(&'a DetectedQueue),
+}
+
+/// The lock or queue to which a znode belongs.
+struct Owner<'a> {
+    path: ZnodePath,
+    recognised: Recognised<'a>,
+    /// Whether the znode is a member or below one. Otherwise it is the directory of members.
+    is_member: bool,
+}
+
+/// Checks that the data of a znode may be replaced, or that it may be deleted. Returns what the operator must know.
+pub(super) fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Option<PlanMessage>, Refusal> {
+    check_reserved(znode)?;
+    let Some(owner) = owner(state, znode) else { return Ok(None) };
+    if owner.is_member && owner.hands_off().is_none() {
+        let kind = owner.recognised.kind();
+        let instead = match kind {
+            "group" => "stop its client",
+            "lock" => "use the action `release`",
+            _ => "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
+        };
+        let path = &owner.path;
+        return Err(not_allowed(format!("`{znode}` belongs to the {kind} `{path}`; {instead} instead")));
+    }
+    Ok(Some(owner.warning()))
+}
+
+/// Checks that an action may create a child of this znode.
+pub(super) fn check_new_child(
+    state: &ClusterState,
+    parent: &ZnodePath,
+) -> Result<Option<PlanMessage>, Refusal> {
+    let Some(owner) = owner(state, parent) else { return Ok(None) };
+    if owner.recognised.is_certain() && owner.hands_off().is_none() {
+        let (kind, path) = (owner.recognised.kind(), &owner.path);
+        let instead = if kind == "queue" { "use the action `put`" } else { "create it elsewhere" };
+        return Err(not_allowed(format!(
+            "a new znode in the {kind} `{path}` could disturb its clients; {instead}"
+        )));
+    }
+    Ok(Some(owner.warning()))
+}
+
+/// Refuses the znodes of ZooKeeper and of this console.
+pub(super) fn check_reserved(path: &ZnodePath) -> Result<(), Refusal> {
+    let owner = match path.segments().next() {
+        None | Some("zookeeper") => "ZooKeeper",
+        Some("zooscope") => "this console",
+        Some(_) => return Ok(()),
+    };
+    Err(not_allowed(format!("`{path}` belongs to {owner} and cannot be changed here")))
+}
+
+fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
+    let mut child = None;
+    for directory in successors(Some(znode.clone()), ZnodePath::parent) {
+        let places =
+            [Some(directory.clone()), outer_directory(&directory), queue_of_marks(state, &directory)];
+        for path in places.into_iter().flatten() {
+            let Some(recognised) = Recognised::at(state, &path) else { continue };
+            let is_member = recognised.has_member(state, &path, child.as_ref().unwrap_or(&directory));
+            if is_member || child.is_none() {
+                return Some(Owner { path, recognised, is_member });
+            }
+        }
+        child = Some(directory);
+    }
+    None
+}
+
+/// The queue whose consumers mark their items in this directory beside it.
+fn queue_of_marks(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
+    let mut names = LOCK_PATH_SUFFIXES.iter().filter_map(|ending| directory.name().strip_suffix(ending));
+    names.find_map(|name| {
+        let path = directory.parent()?.child(name).ok()?;
+        let queue = state.queue(&path)?;
+        (queue.taken.as_ref() == Some(directory)).then_some(path)
+    })
+}
+
+impl<'a> Recognised<'a> {
+    pub(super) fn at(state: &'a ClusterState, path: &ZnodePath) -> Option<Self> {
+        state.lock(path).map(Self::Lock).or_else(|| state.queue(path).map(Self::Queue))
+    }
+
+    pub(super) fn recipe(self) -> &'a DetectedRecipe {
+        match self {
+            Self::Lock(lock) => &lock.recipe,
+            Self::Queue(queue) => &queue.recipe,
+        }
+    }
+
+    pub(super) fn is_certain(self) -> bool {
+        self.recipe().confidence != Confidence::Likely
+    }
+
+    /// Whether a client holds or waits for the lock, or processes an item of the queue.
+    pub(super) fn is_in_use(self) -> bool {
+        match self {
+            Self::Lock(lock) => lock.kind != LockKind::Group && lock.counts.held_by + lock.counts.blocked > 0,
+            Self::Queue(queue) => queue.taken_items.in_flight.is_some_and(|count| count > 0),
+        }
+    }
+
+    pub(super) fn kind(self) -> &'static str {
+        match self {
+            Self::Lock(lock) if lock.kind == LockKind::Group => "group",
+            Self::Lock(_) => "lock",
+            Self::Queue(_) => "queue",
+        }
+    }
+
+    fn has_member(self, state: &ClusterState, path: &ZnodePath, znode: &ZnodePath) -> bool {
+        let is_in = |directory: &ZnodePath| znode.parent().as_ref() == Some(directory);
+        match self {
+            Self::Lock(lock) => {
+                let companion = lock.rule.member_kind().and_then(MemberKind::companion_name);
+                state.directory(path).is_some_and(|it| lock.rule.member(&it, znode).is_some())
+                    || is_in_inner_lock(lock, path, znode)
+                    || is_in(path) && companion == Some(znode.name())
+            }
+            Self::Queue(queue) => {
+                let items = || QueueItems::of(&state.tree, &state.catalog.member_indexes, queue);
+                let is_ephemeral =
+                    || state.tree.get(znode).is_some_and(|znode| znode.stat().owner().is_some());
+                is_in(&queue.items) && items().is_some_and(|items| items.item(znode.name()).is_some())
+                    || queue.taken.as_ref().is_some_and(is_in) && is_ephemeral()
+            }
+        }
+    }
+}
+
+impl Owner<'_> {
+    /// The reason if only a rule of the policy can allow a change.
+    fn hands_off(&self) -> Option<String> {
+        match self.recognised.recipe().hands_off {
+            Some(reason) => Some(reason.to_owned()),
+            None if self.is_member && !self.recognised.is_certain() => Some(format!(
+                "`{}` only looks like a {}, and its clients may fail if a member changes.",
+                self.path,
+                self.recognised.kind()
+            )),
+            None => None,
+        }
+    }
+
+    fn warning(&self) -> PlanMessage {
+        if let Some(reason) = self.hands_off() {
+            return PlanMessage::new(Plan::HANDS_OFF_WARNING, reason);
+        }
+        let kind = self.recognised.kind();
+        let sentence = format!("Clients of the {kind} `{}` may depend on this znode.", self.path);
+        PlanMessage::new("used_by_clients", sentence)
+    }
+}

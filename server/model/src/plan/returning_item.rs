@@ -1,0 +1,79 @@
+//! Actions on an item that keeps coming back. Its znode changes every few seconds, so the action recognises the item by its data. It may be
+//! planned while a consumer has the item, and is then executed as soon as the item is free.
+
+use zooscope_protocol::action::{DeadLetter, Requeue};
+use zooscope_protocol::{Action, Refusal, RefusalCode, Target};
+
+use super::items::queue_with_items;
+use super::target;
+use crate::state::ClusterState;
+
+pub(super) struct FollowedAction {
+    /// The same action on the current znode of the item.
+    pub(super) action: Action,
+    /// Whether the item may have another znode when the action is executed.
+    pub(super) by_data: bool,
+}
+
+/// The action for the current znode, if it is about an item that keeps coming back. Refuses it while the item has no znode.
+pub(super) fn follow(state: &ClusterState, action: &Action) -> Result<Option<FollowedAction>, Refusal> {
+    let Some(old) = followed_target(action) else { return Ok(None) };
+    let Some(item) = state.returning_item(&old.path, old.czxid) else { return Ok(None) };
+    let Some(data) = &item.data else {
+        return Ok(Some(FollowedAction { action: action.clone(), by_data: false }));
+    };
+    // Data that was written to a znode later is not the data that came back.
+    if old.version != 0 {
+        return Ok(None);
+    }
+    if item.away_since.is_some() {
+        let detail = "a consumer has this item at the moment. It keeps coming back, so try again";
+        return Err(Refusal::new(RefusalCode::Taken, detail));
+    }
+    let path = old.path.parent().and_then(|directory| directory.child(&item.znode.1).ok());
+    let Some((path, znode)) = path.and_then(|path| Some((path.clone(), state.tree.get(&path)?))) else {
+        return Ok(None);
+    };
+    // The mirror truncates long data, so different items may look the same.
+    let is_whole = usize::try_from(znode.stat().data_length) == Ok(data.len());
+    if !is_whole || znode.data() != &**data || znode.stat().czxid != item.znode.0 {
+        return Ok(None);
+    }
+    let action = if znode.stat().czxid == old.czxid {
+        action.clone()
+    } else {
+        with_target(action, target(path, znode))
+    };
+    Ok(Some(FollowedAction { action, by_data: true }))
+}
+
+/// Whether an action is about an item that keeps coming back and has no znode now.
+pub fn is_item_away(state: &ClusterState, action: &Action) -> bool {
+    let item = followed_target(action).and_then(|target| state.returning_item(&target.path, target.czxid));
+    item.is_some_and(|item| item.away_since.is_some())
+}
+
+/// Whether no consumer has the item now. `None` if the action is not about an item that keeps coming back.
+pub fn is_item_free(state: &ClusterState, action: &Action) -> Option<bool> {
+    let target = followed_target(action)?;
+    let item = state.returning_item(&target.path, target.czxid)?;
+    let (_, queue) = queue_with_items(state, &target.path.parent()?)?;
+    let mark = queue.taken.as_ref().and_then(|taken| state.tree.get(taken)?.child(&item.znode.1));
+    Some(item.away_since.is_none() && mark.is_none())
+}
+
+fn followed_target(action: &Action) -> Option<&Target> {
+    match action {
+        Action::Requeue(_) | Action::DeadLetter(_) | Action::Delete(_) => action.target(),
+        _ => None,
+    }
+}
+
+fn with_target(action: &Action, target: Target) -> Action {
+    match action {
+        Action::Requeue(requeue) => Action::Requeue(Requeue { target, ..requeue.clone() }),
+        Action::DeadLetter(letter) => Action::DeadLetter(DeadLetter { target, ..letter.clone() }),
+        Action::Delete(_) => Action::Delete(target),
+        other => other.clone(),
+    }
+}

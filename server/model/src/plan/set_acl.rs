@@ -1,0 +1,232 @@
+//! Replacing the ACL of a znode, or those of a subtree.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use zooscope_protocol::action::{Confirmation, ExcludedZnode, SetAcl};
+use zooscope_protocol::{AclEntry, PlanMessage, Refusal, RefusalCode, Step, Target};
+
+use super::protection::check_change;
+use super::restore::SavedZnode;
+use super::subtree::{CheckedTree, recipe_warnings};
+use super::{Draft, bad_request, current_znode, expected_znode, identity_guards, not_allowed, nothing_kept};
+use crate::state::ClusterState;
+
+const READ: u32 = 1;
+const ADMIN: u32 = 16;
+const PERMISSIONS: [(u32, &str); 5] =
+    [(READ, "read"), (2, "write"), (4, "create"), (8, "delete"), (ADMIN, "administer")];
+/// The Base64 text of a SHA-1 hash. Servers can be configured to use longer hashes.
+const MIN_HASH_LENGTH: usize = 28;
+/// The maximum size of the ACL of a subtree as JSON. A bulk job stores it once for each znode.
+const MAX_TREE_ACL_BYTES: usize = 4 * 1024;
+
+pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
+    let SetAcl { target, acl_version, acl } = action;
+    // ZooKeeper takes -1 for any version.
+    if *acl_version < 0 {
+        return Err(bad_request("`acl_version` must not be negative"));
+    }
+    let draft = set_acl_part(state, action)?;
+    current_znode(state, target)?;
+    let mut warnings: Vec<PlanMessage> = check_change(state, &target.path)?.into_iter().collect();
+    warnings.extend(access_warning(acl));
+    let mut guards = identity_guards(target);
+    guards.push(PlanMessage::new("same_acl_version", format!("Its ACL version is {acl_version}.")));
+    Ok(Draft { guards, warnings, effects: effects(acl), ..draft })
+}
+
+/// Replaces one ACL of a subtree that was checked as a whole. The data of the znode may have changed.
+pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
+    let SetAcl { target: Target { path, czxid, .. }, acl_version, acl } = action;
+    check_acl(acl)?;
+    let znode = state.tree.get(path).filter(|znode| znode.stat().czxid == *czxid).ok_or_else(|| {
+        Refusal::new(RefusalCode::Changed, format!("`{path}` was deleted since, and its ACL with it"))
+    })?;
+    Ok(Draft {
+        steps: vec![Step::SetAcl { path: path.clone(), acl_version: *acl_version, acl: acl.clone() }],
+        identities: vec![expected_znode(path, znode, None)],
+        ..Draft::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+    })
+}
+
+/// Checks that the ACL of a znode can be set for everything below it, too, and describes what is there.
+pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedTree<'a>, Refusal> {
+    let SetAcl { target, acl_version: _, acl } = action;
+    let path = &target.path;
+    check_acl(acl)?;
+    // An ACL can always be serialised.
+    let bytes = serde_json::to_vec(acl).unwrap_or_default().len();
+    if bytes > MAX_TREE_ACL_BYTES {
+        return Err(bad_request(format!(
+            "`acl` has {bytes} bytes, and {MAX_TREE_ACL_BYTES} are allowed for a subtree; remove some entries"
+        )));
+    }
+    let root = current_znode(state, target)?;
+    let mut warnings: Vec<PlanMessage> = check_change(state, path)?.into_iter().collect();
+    if root.descendants() >= SetAcl::MAX_ZNODES as u64 {
+        let detail = format!(
+            "`{path}` has more than {} znodes; replace the ACLs of smaller subtrees",
+            SetAcl::MAX_ZNODES
+        );
+        return Err(Refusal::new(RefusalCode::DataTooLarge, detail));
+    }
+    let znodes: Vec<_> = state.tree.subtree(path).collect();
+    // Unlike a deletion, this takes no lock away from its holder, so locks in use are allowed.
+    let risk = "Their clients fail unless the new ACL gives them access.";
+    warnings.extend(recipe_warnings(state, &znodes, risk));
+    let unreadable = znodes.iter().filter(|(_, znode)| !znode.readable()).count();
+    if unreadable > 0 {
+        let sentence = format!(
+            "The console may not read {unreadable} of these znodes. It does not see what is below them, so ACLs there stay as they are."
+        );
+        warnings.push(PlanMessage::new("unreadable", sentence));
+    }
+    warnings.extend(access_warning(acl));
+    Ok(CheckedTree { znodes, warnings, effects: effects(acl) })
+}
+
+/// Writes old ACLs back. The execution skips those that have changed again, because their versions differ. As for deleted znodes, locks and
+/// other systems are no obstacle.
+pub(super) fn restore(state: &ClusterState, saved: &[&SavedZnode]) -> Result<Draft, Refusal> {
+    let first = saved.first().ok_or_else(nothing_kept)?;
+    let mut draft = Draft {
+        guards: vec![PlanMessage::new("same_acl_version", "No ACL has changed since this action.")],
+        warnings: saved.iter().find_map(|znode| access_warning(&znode.acl)).into_iter().collect(),
+        effects: match saved {
+            [znode] => effects(&znode.acl),
+            znodes => {
+                let sentence = format!("The old ACLs of {} znodes are written back.", znodes.len());
+                vec![PlanMessage::new("is_restored", sentence)]
+            }
+        },
+        ..Draft::new(first.path.clone(), Confirmation::by_name("the name of the znode", first.path.name()))
+    };
+    for SavedZnode { path, czxid, version, acl_version, acl, .. } in saved {
+        let target = Target { path: path.clone(), czxid: *czxid, version: *version, session: None };
+        let action = SetAcl { target, acl_version: acl_version.wrapping_add(1), acl: acl.clone() };
+        match set_acl_part(state, &action) {
+            Ok(part) => {
+                draft.steps.extend(part.steps);
+                draft.identities.extend(part.identities);
+            }
+            Err(Refusal { code, detail }) => {
+                draft.excluded.push(ExcludedZnode { path: path.clone(), code, detail });
+            }
+        }
+    }
+    match draft.excluded.first() {
+        Some(ExcludedZnode { code, detail, .. }) if draft.steps.is_empty() => {
+            Err(Refusal::new(*code, detail.clone()))
+        }
+        _ => Ok(draft),
+    }
+}
+
+fn check_acl(acl: &[AclEntry]) -> Result<(), Refusal> {
+    let mut known = BTreeSet::new();
+    for entry in acl {
+        check_entry(entry)?;
+        if !known.insert((&entry.scheme, &entry.id)) {
+            return Err(bad_request(format!("the ACL has two entries for {}; combine them", name(entry))));
+        }
+    }
+    if acl.iter().any(|entry| entry.permissions & ADMIN != 0) {
+        return Ok(());
+    }
+    Err(not_allowed(
+        "this would lock everyone out: without an entry with the permission ADMIN, nobody can change the ACL again",
+    ))
+}
+
+fn check_entry(entry: &AclEntry) -> Result<(), Refusal> {
+    let AclEntry { scheme, id, permissions } = entry;
+    if !(1..=31).contains(permissions) {
+        return Err(bad_request(format!(
+            "the `permissions` of {} must be a sum of 1 read, 2 write, 4 create, 8 delete and 16 admin",
+            name(entry)
+        )));
+    }
+    let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    let expected = match scheme.as_str() {
+        "world" if id != "anyone" => "the id of the scheme `world` must be `anyone`",
+        "ip" if !is_ip_range(id) => {
+            "the id of the scheme `ip` must be an address, such as `10.0.0.7` or `10.0.0.0/8`"
+        }
+        "digest" => return check_digest(entry),
+        "auth" => "the scheme `auth` would stand for the console itself; name the user instead",
+        "" | "super" | "password" => {
+            "the scheme must be `world`, `digest`, `sasl`, `ip`, `x509` or one of the server's own"
+        }
+        scheme if !scheme.chars().all(is_word) => {
+            "the scheme may contain only letters, digits, `-`, `_` and `.`"
+        }
+        _ if id.is_empty() || id.chars().any(char::is_control) => {
+            "the id must be a text without control characters"
+        }
+        _ => return Ok(()),
+    };
+    Err(bad_request(expected))
+}
+
+/// Refuses hashes that ZooKeeper has redacted, and passwords that were sent instead of a hash.
+fn check_digest(entry: &AclEntry) -> Result<(), Refusal> {
+    let (user, hash) = entry.id.split_once(':').unwrap_or_default();
+    if !user.is_empty() && matches!(hash, "x" | "…") {
+        let detail = format!(
+            "the password hash of {} is hidden, so it cannot be written back; enter the password again",
+            name(entry)
+        );
+        return Err(Refusal::new(RefusalCode::NoAuth, detail));
+    }
+    let is_base64 = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '/' | '=');
+    if user.is_empty() || hash.len() < MIN_HASH_LENGTH || !hash.chars().all(is_base64) {
+        return Err(bad_request(
+            "the id of the scheme `digest` must be `USER:HASH`; use the scheme `password` with `USER:PASSWORD`",
+        ));
+    }
+    Ok(())
+}
+
+fn is_ip_range(id: &str) -> bool {
+    let (address, bits) = id.split_once('/').map_or((id, None), |(address, bits)| (address, Some(bits)));
+    let Ok(address) = address.parse::<IpAddr>() else { return false };
+    let max_bits = if address.is_ipv4() { 32 } else { 128 };
+    bits.is_none_or(|bits| bits.parse::<u8>().is_ok_and(|bits| bits <= max_bits))
+}
+
+fn access_warning(acl: &[AclEntry]) -> Option<PlanMessage> {
+    let keeps_access = READ | ADMIN;
+    let is_safe =
+        acl.iter().any(|entry| entry.scheme == "world" && entry.permissions & keeps_access == keeps_access);
+    (!is_safe).then(|| {
+        PlanMessage::new(
+            "console_access",
+            "The console can lose access. It needs an entry that lets its own user read and administer.",
+        )
+    })
+}
+
+fn effects(acl: &[AclEntry]) -> Vec<PlanMessage> {
+    let entries: Vec<String> = acl.iter().map(describe).collect();
+    vec![
+        PlanMessage::new("new_acl", format!("The new ACL: {}.", entries.join("; "))),
+        PlanMessage::new(
+            "can_be_restored",
+            "Old ACLs are stored with the audit log first, and can be restored from there.",
+        ),
+    ]
+}
+
+fn describe(entry: &AclEntry) -> String {
+    let granted = PERMISSIONS.iter().filter(|(bit, _)| entry.permissions & bit != 0);
+    let granted: Vec<&str> = granted.map(|(_, word)| *word).collect();
+    format!("{} may {}", name(entry), granted.join(", "))
+}
+
+/// Without the hash of a password.
+fn name(entry: &AclEntry) -> String {
+    let id =
+        if entry.scheme == "digest" { entry.id.split(':').next().unwrap_or_default() } else { &entry.id };
+    format!("`{}:{id}`", entry.scheme)
+}

@@ -1,0 +1,143 @@
+//! Creating a znode, and replacing its data.
+
+use std::iter::successors;
+
+use serde::de::IgnoredAny;
+use sha2::{Digest as _, Sha256};
+use zooscope_protocol::action::{Confirmation, Create, CreateMode, SetData};
+use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step, ZnodePath};
+
+use super::protection::{check_change, check_new_child, check_reserved};
+use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect};
+use crate::state::ClusterState;
+use crate::tree::{Tree, Znode};
+
+pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, Refusal> {
+    let (SetData { target, .. }, data) = (action, action.data.0.as_slice());
+    let path = &target.path;
+    check_size(data)?;
+    let znode = current_znode(state, target)?;
+    let mut warnings: Vec<PlanMessage> = check_change(state, path)?.into_iter().collect();
+    // The mirror truncates long data. The executor compares that.
+    if znode.data() == data && is_whole(znode) {
+        return Err(Refusal::new(RefusalCode::SameData, format!("`{path}` already has this data")));
+    }
+    if is_json(znode.data(), is_whole(znode)) && !is_json(data, true) {
+        warnings.push(PlanMessage::new("invalid_json", "The old data is JSON. The new data is not."));
+    }
+    let replaced = format!("{} bytes of data are replaced by {}.", znode.stat().data_length, data.len());
+    let mut effects = vec![PlanMessage::new("is_replaced", replaced)];
+    effects.extend(watchers_effect(state, |watched| watched == path));
+    effects.push(PlanMessage::new(
+        "can_be_restored",
+        "The old data is stored with the audit log first, and can be restored from there.",
+    ));
+    Ok(Draft {
+        steps: vec![Step::SetData {
+            path: path.clone(),
+            version: target.version,
+            sha256: hex::encode(Sha256::digest(data)),
+            size: u32::try_from(data.len()).unwrap_or(u32::MAX),
+        }],
+        guards: identity_guards(target),
+        warnings,
+        effects,
+        identities: vec![expected_znode(path, znode, None)],
+        ..Draft::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+    })
+}
+
+pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Refusal> {
+    let Create { path, data, mode } = action;
+    check_reserved(path)?;
+    check_size(&data.0)?;
+    if path.depth() > Tree::MAX_DEPTH {
+        return Err(not_allowed(format!("the console does not show znodes below level {}", Tree::MAX_DEPTH)));
+    }
+    let is_sequential = *mode == CreateMode::Sequential;
+    if !is_sequential && state.tree.get(path).is_some() {
+        return Err(Refusal::new(RefusalCode::Exists, format!("`{path}` already exists")));
+    }
+    let mut missing: Vec<ZnodePath> = successors(path.parent(), ZnodePath::parent)
+        .take_while(|path| state.tree.get(path).is_none())
+        .collect();
+    missing.reverse();
+    let parent = missing.first().unwrap_or(path).parent().unwrap_or_else(ZnodePath::root);
+    if let Some(session) = state.tree.get(&parent).and_then(|parent| parent.stat().owner()) {
+        let detail =
+            format!("`{parent}` is an ephemeral znode of session {session}, which cannot have children");
+        return Err(not_allowed(detail));
+    }
+    let mut warnings: Vec<PlanMessage> = check_new_child(state, &parent)?.into_iter().collect();
+    let mut effects = vec![PlanMessage::new(
+        "is_created",
+        format!("A znode with {} bytes of data and the ACL of `{parent}` is created.", data.0.len()),
+    )];
+    if !missing.is_empty() {
+        let sentence = format!("Its missing parents are created, too: {}.", missing.len());
+        effects.push(PlanMessage::new("creates_parents", sentence));
+    }
+    effects.extend(lifetime(*mode)?.map(|sentence| PlanMessage::new("lifetime", sentence)));
+    if matches!(mode, CreateMode::Ttl(_)) {
+        warnings.push(PlanMessage::new(
+            "ttl_support",
+            "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.",
+        ));
+    }
+    let directories = missing.into_iter().map(|path| Step::CreateDirectory { path, acl_of: parent.clone() });
+    let mut steps: Vec<Step> = directories.collect();
+    steps.push(Step::Create {
+        prefix: path.clone(),
+        data: data.clone(),
+        acl_of: parent.clone(),
+        mode: *mode,
+    });
+    let guard = PlanMessage::new("name_is_free", "No znode of the same name exists.");
+    Ok(Draft {
+        steps,
+        guards: if is_sequential { Vec::new() } else { vec![guard] },
+        warnings,
+        effects,
+        ..Draft::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+    })
+}
+
+/// How a znode differs from an ordinary one.
+fn lifetime(mode: CreateMode) -> Result<Option<String>, Refusal> {
+    Ok(match mode {
+        CreateMode::Persistent => None,
+        CreateMode::Sequential => Some("ZooKeeper appends a number to its name.".to_owned()),
+        CreateMode::Container => {
+            Some("ZooKeeper deletes it some time after its last child was deleted.".to_owned())
+        }
+        CreateMode::Ttl(millis @ 1..=CreateMode::MAX_TTL_MS) => Some(format!(
+            "ZooKeeper deletes it if it has no children and its data has not changed for {millis} ms."
+        )),
+        CreateMode::Ttl(_) => {
+            let detail = format!("`ttl` must be 1 to {} milliseconds", CreateMode::MAX_TTL_MS);
+            return Err(Refusal::new(RefusalCode::BadRequest, detail));
+        }
+    })
+}
+
+fn check_size(data: &[u8]) -> Result<(), Refusal> {
+    if data.len() <= SetData::MAX_DATA {
+        return Ok(());
+    }
+    let detail = format!("the data has {} bytes, but at most {} are allowed", data.len(), SetData::MAX_DATA);
+    Err(Refusal::new(RefusalCode::DataTooLarge, detail))
+}
+
+fn is_whole(znode: &Znode) -> bool {
+    usize::try_from(znode.stat().data_length) == Ok(znode.data().len())
+}
+
+/// Whether data is a JSON object or array. The rest of truncated data is not checked.
+fn is_json(data: &[u8], is_whole: bool) -> bool {
+    let is_container = matches!(data.trim_ascii_start().first(), Some(b'{' | b'['));
+    is_container
+        && match serde_json::from_slice::<IgnoredAny>(data) {
+            Ok(_) => true,
+            Err(error) => !is_whole && error.is_eof(),
+        }
+}

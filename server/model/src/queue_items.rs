@@ -1,0 +1,206 @@
+//! The items of a queue in the order in which consumers take them.
+
+use std::borrow::Cow;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use serde_json::Value;
+use zooscope_protocol::{Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath};
+
+use crate::members::{
+    ClassifiedChild, ItemNameShape, MemberIndex, MemberIndexes, MemberKind, Members, Position,
+    TASKFLOW_CLAIM_SUFFIX, displayable,
+};
+use crate::recipes::DetectedQueue;
+use crate::tree::{Name, Tree, Znode};
+
+pub(crate) struct QueueItems<'a> {
+    queue: &'a DetectedQueue,
+    directory: &'a Znode,
+    member_index: &'a MemberIndex,
+    members: &'a Members,
+    marks: Option<&'a Znode>,
+    /// Both directories as a restricted revision shows them.
+    visible_directory: &'a Znode,
+    visible_marks: Option<&'a Znode>,
+}
+
+impl<'a> QueueItems<'a> {
+    /// `None` if the queue is empty.
+    pub(crate) fn of(tree: &'a Tree, indexes: &'a MemberIndexes, queue: &'a DetectedQueue) -> Option<Self> {
+        let member_index: &MemberIndex = indexes.get(&queue.items)?;
+        let members = member_index.members(queue.item_kind)?;
+        let marks = queue.taken.as_ref().and_then(|path| tree.get(path));
+        let directory = tree.get(&queue.items)?;
+        let (visible_directory, visible_marks) = (directory, marks);
+        Some(Self { queue, directory, member_index, members, marks, visible_directory, visible_marks })
+    }
+
+    /// Omits items that a restricted tree does not contain.
+    pub(crate) fn visible_in(self, tree: &'a Tree) -> Option<Self> {
+        let visible_marks = self.queue.taken.as_ref().and_then(|path| tree.get(path));
+        Some(Self { visible_directory: tree.get(&self.queue.items)?, visible_marks, ..self })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    pub(crate) fn window(&self, start: usize, limit: usize) -> Vec<Item> {
+        if self.is_by_number() {
+            self.visible_items(self.members.in_creation_order(), start, limit)
+        } else {
+            self.visible_items(self.members.ordered.iter().map(|position| &position.name), start, limit)
+        }
+    }
+
+    pub(crate) fn first(&self) -> Option<Item> {
+        self.window(0, 1).pop()
+    }
+
+    /// The items after the one with this name, which may no longer exist. Starts with the first item if the position of the name is
+    /// unknown.
+    pub(crate) fn after(&self, name: Option<&str>, limit: usize) -> Vec<Item> {
+        let Some(position) = name.and_then(|name| self.position_of(name)) else {
+            return self.window(0, limit);
+        };
+        if self.is_by_number() {
+            self.visible_items(self.members.created_after(&position), 0, limit)
+        } else {
+            let positions = self.members.ordered.range((Excluded(position), Unbounded));
+            self.visible_items(positions.map(|position| &position.name), 0, limit)
+        }
+    }
+
+    fn visible_items<'n>(
+        &self,
+        names: impl Iterator<Item = &'n Name>,
+        start: usize,
+        limit: usize,
+    ) -> Vec<Item> {
+        let is_whole = std::ptr::eq(self.directory, self.visible_directory);
+        let names = names.filter(|name| is_whole || self.visible_directory.child(name).is_some());
+        // Stop after the last visible item instead of searching the hidden ones behind it.
+        let limit = limit.min(self.visible_directory.child_count().saturating_sub(start));
+        names.skip(start).take(limit).filter_map(|name| self.item(name)).collect()
+    }
+
+    pub(crate) fn item(&self, name: &str) -> Option<Item> {
+        let (name, child) = self.directory.child_map().get_key_value(name)?;
+        let (znode, visible) = (child.znode(), self.visible_directory.child(name)?);
+        let child = self.classify(name, znode)?;
+        let stat = znode.stat();
+        let taken_by = self.taken(name).and_then(|(_, session)| session);
+        let declared = self.queue.recipe.declared.as_ref();
+        let is_numbered = self.queue.item_kind.is_numbered() && declared.is_none_or(|it| it.is_numbered);
+        let data = item_data(self.queue.item_kind, visible.data());
+        Some(Item {
+            path: self.queue.items.child(name).ok()?,
+            name: name.to_string(),
+            rank: self.rank(&child.position),
+            sequence: is_numbered.then_some(child.position.sequence),
+            priority: self.priority(&child),
+            not_before: self.not_before(&child),
+            size: u32::try_from(stat.data_length).unwrap_or(0),
+            created: stat.ctime,
+            taken_by,
+            owner: taken_by.and_then(|_| self.job_owner(name)),
+            preview: Bytes(data[..data.len().min(Item::PREVIEW_BYTES)].to_vec()),
+            czxid: stat.czxid,
+            version: stat.version,
+            dead_letter_origin: self.dead_letter_origin(visible),
+            age_ms: None,
+        })
+    }
+
+    fn dead_letter_origin(&self, znode: &Znode) -> Option<DeadLetterOrigin> {
+        let is_dead_letter = self.queue.item_kind == MemberKind::DeadLetter;
+        let origin = is_dead_letter.then(|| znode.child(DeadLetterOrigin::ZNODE_NAME))??;
+        serde_json::from_slice(origin.data()).ok()
+    }
+
+    /// The mark of the consumer that has taken an item, and its session.
+    pub(crate) fn taken(&self, name: &str) -> Option<(ZnodePath, Option<SessionId>)> {
+        let mark = self.mark_name(name);
+        let owner = self.marks?.child(&mark)?.stat().owner();
+        Some((self.queue.taken.as_ref()?.child(&mark).ok()?, owner))
+    }
+
+    fn mark_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        match self.queue.item_kind {
+            MemberKind::TaskflowJob => Cow::Owned(format!("{name}{TASKFLOW_CLAIM_SUFFIX}")),
+            _ => Cow::Borrowed(name),
+        }
+    }
+
+    fn job_owner(&self, name: &str) -> Option<String> {
+        (self.queue.item_kind == MemberKind::TaskflowJob).then_some(())?;
+        let claim: Value =
+            serde_json::from_slice(self.visible_marks?.child(&self.mark_name(name))?.data()).ok()?;
+        claim.get("owner")?.as_str().and_then(displayable)
+    }
+
+    /// The first taken items: the item, its mark, and the stat of the mark.
+    pub(crate) fn taken_items(&self, limit: usize) -> impl Iterator<Item = (ZnodePath, ZnodePath, &'a Stat)> {
+        let is_job = self.queue.item_kind == MemberKind::TaskflowJob;
+        let item = move |mark: &'a str| {
+            if is_job { mark.strip_suffix(TASKFLOW_CLAIM_SUFFIX) } else { Some(mark) }
+        };
+        let marks = self.marks.into_iter().flat_map(Znode::children);
+        let marks = marks.filter_map(move |(name, mark)| Some((item(name)?, name, mark))).take(limit);
+        marks.filter(|(item, ..)| self.directory.child(item).is_some()).filter_map(|(item, name, mark)| {
+            let (item, taken) = (self.queue.items.child(item), self.queue.taken.as_ref()?.child(name));
+            Some((item.ok()?, taken.ok()?, mark.stat()))
+        })
+    }
+
+    /// The position of a name, even if its znode is gone.
+    fn position_of(&self, name: &str) -> Option<Position> {
+        let deleted = Znode::with_data(&Item::CURATOR_FRAME);
+        let name = Name::from(name);
+        let znode = self.directory.child(&name).unwrap_or(&deleted);
+        self.classify(&name, znode).map(|child| child.position)
+    }
+
+    fn classify(&self, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
+        self.member_index.classify(name, znode).filter(|child| child.kind == self.queue.item_kind)
+    }
+
+    /// Whether consumers ignore everything in the names except the number.
+    fn is_by_number(&self) -> bool {
+        self.queue.kind == QueueKind::Id
+    }
+
+    /// The order of these texts is the order of the items.
+    fn rank(&self, position: &Position) -> String {
+        let number = position.sequence.cast_unsigned() ^ (1 << 31);
+        if self.is_by_number() {
+            return format!("{number:08x}");
+        }
+        let primary = position.primary.cast_unsigned() ^ (1 << 63);
+        format!("{primary:016x}{number:08x}")
+    }
+
+    fn priority(&self, child: &ClassifiedChild) -> Option<i64> {
+        match (self.queue.item_kind, child.shape) {
+            (MemberKind::KazooEntry | MemberKind::DeclaredPriorityItem, _) => Some(child.position.primary),
+            // The first of the nine digits is the sign, which the other eight contain too.
+            (MemberKind::CuratorItem, ItemNameShape::Priority) => {
+                Some(i64::from(child.position.primary as u32 as i32))
+            }
+            _ => None,
+        }
+    }
+
+    fn not_before(&self, child: &ClassifiedChild) -> Option<Timestamp> {
+        let has_time = matches!(child.shape, ItemNameShape::Delay | ItemNameShape::Hex);
+        (self.queue.kind == QueueKind::Delay && has_time).then_some(Timestamp(child.position.primary))
+    }
+}
+
+/// The data of an item without Curator's framing. If several items share a znode, the first one.
+pub(crate) fn item_data(kind: MemberKind, data: &[u8]) -> &[u8] {
+    match kind {
+        MemberKind::CuratorItem | MemberKind::DeadLetter => Item::without_curator_frame(data).unwrap_or(data),
+        _ => data,
+    }
+}

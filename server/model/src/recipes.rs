@@ -1,0 +1,368 @@
+//! Recipes: how client libraries and systems lay out the znodes of their locks and queues.
+//!
+//! The README explains how to add one.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
+use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, ZnodePath};
+
+use crate::holders::HolderRule;
+use crate::members::{Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, is_symfony_token};
+use crate::tree::Znode;
+
+mod aiozk;
+mod clients;
+mod curator;
+mod databases;
+mod declared;
+mod detected;
+mod hadoop;
+mod kazoo;
+mod release;
+mod systems;
+mod zookeeper;
+
+pub(crate) use detected::{Detected, DetectedLock, DetectedQueue, DetectedRecipe, OrphanedMark, TakenItems};
+pub(crate) use release::{IdentityPin, ReleaseRule};
+pub(crate) use zookeeper::kind_by_name;
+
+/// The recipes in the order in which they are tried. Recipes that check subdirectories or siblings come before those that only check the
+/// names of the children. Uncertain ones come last.
+static RECIPES: &[&Recipe] = &[
+    &kazoo::SEMAPHORE,
+    &kazoo::SALT_SEMAPHORE,
+    &kazoo::LOCKING_QUEUE,
+    &curator::SEMAPHORE,
+    &kazoo::LEASE,
+    &kazoo::MULTI_LEASE,
+    &databases::SOLR_ELECTION,
+    &databases::SOLR_TASK_QUEUE,
+    &databases::SOLR_STATE_QUEUE,
+    &databases::CLICKHOUSE_REPLICATION_QUEUE,
+    &databases::CLICKHOUSE_DDL_QUEUE,
+    &databases::CLICKHOUSE_ELECTION,
+    &hadoop::ACTIVE_STANDBY_ELECTOR,
+    &hadoop::YARN_FENCING_LOCK,
+    &hadoop::HIVE_LOCK,
+    &hadoop::HBASE_TABLE_LOCK,
+    &hadoop::HBASE_MASTER,
+    &hadoop::HBASE_REGION_SERVERS,
+    &systems::KAFKA_CONTROLLER,
+    &systems::KAFKA_BROKERS,
+    &systems::MESOS_MASTER,
+    &systems::MESOS_MASTER_BY_NAMES,
+    &systems::STORM_LEADER,
+    &systems::STORM_LEADER_BY_NAME,
+    &systems::FLINK_LEADER,
+    &systems::DRUID_LEADER,
+    &systems::SPARK_LEADER,
+    &systems::NIFI_LEADER,
+    &hadoop::OOZIE_LOCK,
+    &hadoop::OOZIE_READ_WRITE_LOCK,
+    &systems::BOOKKEEPER_AUDITOR,
+    &systems::BOOKKEEPER_LEDGER_LOCKS,
+    &systems::PULSAR_LEADER,
+    &hadoop::ACCUMULO_LOCK,
+    &databases::VITESS_LOCK,
+    &databases::PATRONI_LEADER,
+    &databases::PATRONI_MEMBERS,
+    &systems::HELIX_CONTROLLER,
+    &systems::HELIX_INSTANCES,
+    &systems::DUBBO_REGISTRY,
+    &kazoo::DOUBLE_BARRIER,
+    &curator::DOUBLE_BARRIER,
+    &aiozk::DOUBLE_BARRIER,
+    &kazoo::SET_PARTITIONER,
+    &kazoo::PARTY,
+    &kazoo::SHALLOW_PARTY,
+    &kazoo::READ_WRITE_LOCK,
+    &kazoo::LOCK,
+    &curator::READ_WRITE_LOCK,
+    &curator::MIXED_LOCK,
+    &curator::MUTEX,
+    &curator::LEADER_LATCH,
+    &clients::GO_LOCK,
+    &zookeeper::WRITE_LOCK,
+    &zookeeper::LEADER_ELECTION_SUPPORT,
+    &zookeeper::C_LOCK,
+    &aiozk::LOCK,
+    &aiozk::SHARED_LOCK,
+    &aiozk::ELECTION,
+    &aiozk::LEASE,
+    &aiozk::PARTY,
+    &clients::RUST_LEADER_LATCH,
+    &clients::RUBY_LOCK,
+    &clients::RUBY_SHARED_LOCK,
+    &clients::RUBY_SEMAPHORE,
+    &clients::RUBY_ELECTION,
+    &clients::RUST_LOCK,
+    &clients::RUST_ASYNC_LOCK,
+    &kazoo::QUEUE,
+    &curator::ID_QUEUE,
+    &curator::PRIORITY_QUEUE,
+    &curator::DELAY_QUEUE,
+    &curator::QUEUE_SHARD,
+    &curator::QUEUE,
+    &zookeeper::QUEUE,
+    &clients::RUBY_QUEUE,
+    &kazoo::TASKFLOW_JOB_BOARD,
+    &DEAD_LETTERS,
+    &clients::SYMFONY_LOCK,
+    &clients::K3ZKUTIL_LOCK,
+    &clients::NODE_MASTER,
+    &zookeeper::DOCUMENTED_SHARED_LOCK,
+    &zookeeper::DOCUMENTED_LOCK,
+    &zookeeper::DOCUMENTED_LOCK_OF_NUMBERS,
+    &zookeeper::DOCUMENTED_ELECTION,
+    &zookeeper::DOCUMENTED_ELECTION_OF_NUMBERS,
+    &curator::GROUP_MEMBER,
+];
+
+/// One layout of znodes.
+struct Recipe {
+    /// The libraries and classes that create this layout.
+    names: &'static [&'static str],
+    makes: Makes,
+    /// `Likely` if other programs may create the same layout. Actions are then disabled.
+    confidence: Confidence,
+    /// The layout, as a sentence.
+    layout: &'static str,
+    /// Why the console never acts on it, as a sentence.
+    hands_off: Option<&'static str>,
+    release: ReleaseRule,
+    /// The possible names of the directory. Empty for any name.
+    directory: &'static [&'static str],
+    siblings: Siblings,
+    /// Another condition for the directory.
+    matches: fn(&Directory<'_>) -> bool,
+    /// If not, the confidence is only `Likely`.
+    is_certain: fn(&Directory<'_>) -> bool,
+}
+
+#[derive(Clone, Copy)]
+enum Makes {
+    Lock(LockKind, HolderRule),
+    Queue(QueueKind, QueueLayout),
+}
+
+/// Where the items of a queue are, and the marks of the items that consumers have taken.
+#[derive(Clone, Copy)]
+enum QueueLayout {
+    /// The items are the children of this kind. There are no marks.
+    Children(MemberKind),
+    /// As `Children`, with marks in a lock path beside the queue if it was built with one.
+    Curator,
+    /// kazoo's `LockingQueue`: in the subdirectories `entries` and `taken`.
+    Kazoo,
+    /// TaskFlow's job board: jobs and claims are both children.
+    TaskFlow,
+}
+
+/// Znodes beside the directory that show which system it belongs to.
+enum Siblings {
+    AllOf(&'static [&'static str]),
+    AnyOf(&'static [&'static str]),
+}
+
+/// The defaults of double barriers.
+const DOUBLE_BARRIER: Recipe = Recipe {
+    hands_off: Some(
+        "A participant of a double barrier holds nothing that could be released, and its program still needs its znode. End its process \
+         instead, which frees the others.",
+    ),
+    is_certain: |directory| ["ready", "sentinel"].iter().any(|name| directory.znode.child(name).is_some()),
+    ..Recipe::DEFAULT
+};
+
+/// The defaults of elections in which the leader creates a single ephemeral znode.
+const LEADER_ZNODE: Recipe = Recipe {
+    makes: Makes::Lock(LockKind::Election, HolderRule::Znode { mode: LockMode::Candidate }),
+    matches: |directory| directory.is_ephemeral(),
+    ..Recipe::DEFAULT
+};
+
+/// The directories to which the console moves dead letters. `letter-<8 digits of a hash of the item's path>-<its czxid, 19 digits>`
+/// persistent, with the item's data and ACL, and below it `origin`, the JSON of a `DeadLetterOrigin`. Path and czxid identify an
+/// item as long as the ensemble exists, so a name is never used twice. The origin has a znode of its own so that the item's data
+/// stays unchanged.
+const DEAD_LETTERS: Recipe = Recipe {
+    names: &["zooscope.DeadLetters"],
+    makes: Makes::Queue(QueueKind::DeadLetter, QueueLayout::Children(MemberKind::DeadLetter)),
+    layout: "`letter-<8 digits>-<19 digits>` persistent, with `origin` below it: the dead letters of this console.",
+    ..Recipe::DEFAULT
+};
+
+impl Recipe {
+    const DEFAULT: Self = Self {
+        names: &[],
+        makes: Makes::Lock(LockKind::Mutex, HolderRule::KazooSemaphore),
+        confidence: Confidence::Certain,
+        layout: "",
+        hands_off: None,
+        release: ReleaseRule::UNKNOWN,
+        directory: &[],
+        siblings: Siblings::AllOf(&[]),
+        matches: |_| true,
+        is_certain: |_| true,
+    };
+
+    fn detect(&self, directory: &Directory<'_>) -> Option<Detected> {
+        let name = directory.path.name();
+        if !self.directory.is_empty() && !self.directory.contains(&name) {
+            return None;
+        }
+        let applies = match &self.makes {
+            Makes::Lock(_, rule) => rule.applies_to(directory),
+            Makes::Queue(_, layout) => layout.applies_to(directory),
+        };
+        if !applies || !self.siblings.exist(directory) || !(self.matches)(directory) {
+            return None;
+        }
+        Some(match self.makes {
+            Makes::Lock(kind, rule) => Detected::Lock(DetectedLock::new(directory, self, kind, rule)),
+            Makes::Queue(kind, layout) => Detected::Queue(DetectedQueue::new(directory, self, kind, layout)?),
+        })
+    }
+
+    fn confidence(&self, directory: &Directory<'_>) -> Confidence {
+        if (self.is_certain)(directory) { self.confidence } else { Confidence::Likely }
+    }
+
+    fn kind(&self) -> RecipeKind {
+        match self.makes {
+            Makes::Lock(kind, _) => RecipeKind::Lock(kind),
+            Makes::Queue(kind, _) => RecipeKind::Queue(kind),
+        }
+    }
+}
+
+impl Siblings {
+    fn names(&self) -> &'static [&'static str] {
+        match self {
+            Self::AllOf(names) | Self::AnyOf(names) => names,
+        }
+    }
+
+    fn exist(&self, directory: &Directory<'_>) -> bool {
+        let exists = |name: &&str| directory.sibling(name).is_some();
+        match self {
+            Self::AllOf(names) => names.iter().all(exists),
+            Self::AnyOf(names) => names.iter().any(exists),
+        }
+    }
+}
+
+pub fn built_in_recipes() -> Vec<BuiltInRecipe> {
+    let mut recipes = RECIPES.to_vec();
+    // Variants of a recipe follow it and have the same layout.
+    recipes.dedup_by_key(|recipe| recipe.layout);
+    let describe = |recipe: &Recipe| BuiltInRecipe {
+        recipe: names_of(recipe.names),
+        kind: recipe.kind(),
+        confidence: recipe.confidence,
+        layout: recipe.layout.to_owned(),
+    };
+    recipes.into_iter().map(describe).collect()
+}
+
+fn names_of(names: &[&str]) -> RecipeNames {
+    RecipeNames(names.iter().map(|name| (*name).to_owned()).collect())
+}
+
+/// The lock at a directory whose recipe is known by its names. The znodes that identified it are not examined again.
+pub(crate) fn lock_by_recipe(
+    directory: &Directory<'_>,
+    names: &RecipeNames,
+    confidence: Confidence,
+) -> Option<DetectedLock> {
+    if directory.declared().is_some_and(|declared| declared.recipe() == *names) {
+        return match declared::detect(directory)? {
+            Detected::Lock(lock) => Some(lock),
+            Detected::Queue(_) => None,
+        };
+    }
+    let named = RECIPES.iter().filter_map(|recipe| match recipe.makes {
+        Makes::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => Some((*recipe, kind, rule)),
+        _ => None,
+    });
+    // Variants of a recipe have the same names.
+    let (recipe, kind, rule) = named
+        .min_by_key(|(recipe, _, rule)| (!rule.applies_to(directory), recipe.confidence != confidence))?;
+    let mut lock = DetectedLock::new(directory, recipe, kind, rule);
+    lock.recipe.confidence = confidence;
+    Some(lock)
+}
+
+pub(crate) fn detect(directory: &Directory<'_>) -> Option<Detected> {
+    if let Some(detected) = declared::detect(directory) {
+        return Some(detected);
+    }
+    if is_part(directory) {
+        return None;
+    }
+    RECIPES.iter().find_map(|recipe| recipe.detect(directory))
+}
+
+/// Whether a directory is an inner part of a lock or a queue, which is recognised at the outer directory.
+fn is_part(directory: &Directory<'_>) -> bool {
+    let outer = outer_directory(directory.path);
+    let outer = outer.as_ref().and_then(|path| Directory::at(directory.tree, directory.member_indexes, path));
+    outer.is_some_and(|outer| match directory.path.name() {
+        "locks" | "leases" => curator::is_semaphore(&outer),
+        "entries" | "taken" => kazoo::is_locking_queue(&outer),
+        _ => kazoo::is_semaphore(&outer),
+    })
+}
+
+/// The directory of the lock or queue that `part` may belong to, judging by its name.
+pub(crate) fn outer_directory(part: &ZnodePath) -> Option<ZnodePath> {
+    match part.name() {
+        "leases" | "locks" | "entries" | "taken" => part.parent(),
+        name => part.parent()?.child(name.strip_suffix(INNER_LOCK_SUFFIX)?).ok(),
+    }
+}
+
+/// The names of the subdirectories of semaphores and locking queues, each with its counterpart.
+const PARTS: [(&str, &str); 4] =
+    [("leases", "locks"), ("locks", "leases"), ("entries", "taken"), ("taken", "entries")];
+
+/// The names of locks that are a single znode.
+static SINGLE_ZNODE_LOCKS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    let single =
+        RECIPES.iter().filter(|recipe| matches!(recipe.makes, Makes::Lock(_, HolderRule::Znode { .. })));
+    single.flat_map(|recipe| recipe.directory).copied().collect()
+});
+
+/// Whether a znode with this name may be a lock without members.
+pub(crate) fn is_single_lock_name(name: &str) -> bool {
+    SINGLE_ZNODE_LOCKS.contains(&name)
+}
+
+/// Whether a znode without children may be a lock.
+pub(crate) fn may_be_single_lock(path: &ZnodePath, znode: &Znode) -> bool {
+    is_single_lock_name(path.name()) || is_single_lock(znode)
+}
+
+/// Whether the data of a znode shows that it is a lock.
+fn is_single_lock(znode: &Znode) -> bool {
+    znode.stat().owner().is_some() && (is_symfony_token(znode.data()) || clients::is_k3zkutil_lock(znode))
+}
+
+/// Adds the directories whose recognition depends on this one, including itself.
+pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<ZnodePath>) {
+    found.insert(directory.clone());
+    // These are recognised by their neighbours, and Flink's `locks` also by the data of their parent.
+    found.extend(PARTS.iter().filter_map(|(part, _)| directory.child(part).ok()));
+    let (Some(parent), name) = (directory.parent(), directory.name()) else { return };
+    let other_part = PARTS.iter().find(|(part, _)| *part == name).map(|(_, other)| *other);
+    let beside = RECIPES.iter().filter(|recipe| recipe.siblings.names().contains(&name));
+    let endings = LOCK_PATH_SUFFIXES.iter().chain([&INNER_LOCK_SUFFIX]);
+    let inner_lock = format!("{name}{INNER_LOCK_SUFFIX}");
+    let siblings = beside.flat_map(|recipe| recipe.directory).copied().chain(other_part);
+    let siblings =
+        siblings.chain(endings.filter_map(|ending| name.strip_suffix(ending))).chain([&*inner_lock]);
+    found.extend(siblings.filter_map(|name| parent.child(name).ok()));
+    found.extend(other_part.map(|_| parent));
+}

@@ -1,0 +1,69 @@
+//! aiozk (Python), 0.32. All names are `<label>-<32 hex>-<seq>`, ephemeral.
+
+use zooscope_protocol::{Confidence, LockKind};
+
+use super::Makes::Lock;
+use super::Recipe;
+use super::release::ReleaseRule;
+use crate::holders::HolderRule;
+use crate::members::MemberKind;
+
+/// A waiter asks whether its predecessor exists. If its own znode is deleted, it queues again at the tail.
+const RELEASE: ReleaseRule = ReleaseRule {
+    reaction: "The old holder is not notified: aiozk still acts as if it held the lock.",
+    late_release: "If the old holder leaves the lock later, that succeeds and the new holder keeps the lock.",
+    waiter_deleted: "aiozk notices this only when its predecessor leaves, and then queues again at the tail.",
+    ..ReleaseRule::COMMON
+};
+
+pub(super) const LOCK: Recipe = Recipe {
+    names: &["aiozk.Lock"],
+    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::AiozkLock)),
+    layout: "`lock-<32 hex>-<seq>` ephemeral: the lowest number holds.",
+    release: RELEASE,
+    ..Recipe::DEFAULT
+};
+
+pub(super) const SHARED_LOCK: Recipe = Recipe {
+    names: &["aiozk.SharedLock"],
+    makes: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::AiozkReadWrite)),
+    layout: "`read-<32 hex>-<seq>` and `write-<32 hex>-<seq>` ephemeral, in one queue.",
+    release: RELEASE,
+    ..Recipe::DEFAULT
+};
+
+pub(super) const ELECTION: Recipe = Recipe {
+    names: &["aiozk.LeaderElection"],
+    makes: Lock(LockKind::Election, HolderRule::leader(MemberKind::AiozkCandidate)),
+    layout: "`candidate-<32 hex>-<seq>` ephemeral: the lowest number leads.",
+    release: RELEASE,
+    ..Recipe::DEFAULT
+};
+
+/// The data is the time at which the lease ends, in seconds. A client that finds too many leases gives up and does not queue, so all leases
+/// are held. Their maximum number is not stored.
+pub(super) const LEASE: Recipe = Recipe {
+    names: &["aiozk.Lease"],
+    makes: Lock(LockKind::Lease, HolderRule::All(MemberKind::AiozkLease)),
+    layout: "`lease-<32 hex>-<seq>` ephemeral, with its end as data: each one holds.",
+    hands_off: Some("A lease of aiozk ends by itself at the time in its data, and nobody waits for it."),
+    release: RELEASE,
+    ..Recipe::DEFAULT
+};
+
+/// Any program may choose such names.
+pub(super) const PARTY: Recipe = Recipe {
+    names: &["aiozk.Party"],
+    makes: Lock(LockKind::Group, HolderRule::Group(MemberKind::AiozkMember)),
+    confidence: Confidence::Likely,
+    layout: "`<name>-<32 hex>-<seq>` ephemeral.",
+    ..Recipe::DEFAULT
+};
+
+/// `sentinel` is created as soon as there are enough participants.
+pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
+    names: &["aiozk.DoubleBarrier"],
+    makes: Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::AiozkWorker)),
+    layout: "`worker-<32 hex>-<seq>` ephemeral for each participant. All wait for `sentinel`, which is created once there are enough.",
+    ..super::DOUBLE_BARRIER
+};

@@ -1,0 +1,228 @@
+//! The locks and queues that are recognised at directories, with the data that depends only on the tree.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use zooscope_protocol::{
+    Confidence, Finding, LockKind, QueueKind, RecipeNames, SessionId, Timestamp, ZnodePath, Zxid,
+};
+
+use super::{QueueLayout, Recipe, ReleaseRule, names_of};
+use crate::directory_findings;
+use crate::holders::{HolderRule, LockCounts};
+use crate::members::{Declared, Directory, MemberKind, Members, TASKFLOW_CLAIM_SUFFIX};
+use crate::saturating_u32;
+use crate::tree::Znode;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Detected {
+    Lock(DetectedLock),
+    Queue(DetectedQueue),
+}
+
+/// The recipe of a lock or queue.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct DetectedRecipe {
+    /// Empty if it is declared.
+    pub(crate) names: &'static [&'static str],
+    pub(crate) declared: Option<Arc<Declared>>,
+    pub(crate) confidence: Confidence,
+    /// Why the console never acts on it, as a sentence.
+    pub(crate) hands_off: Option<&'static str>,
+    layout: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct DetectedLock {
+    pub(crate) recipe: DetectedRecipe,
+    pub(crate) kind: LockKind,
+    pub(crate) capacity: Option<u32>,
+    pub(crate) rule: HolderRule,
+    pub(crate) release: ReleaseRule,
+    pub(crate) counts: LockCounts,
+    pub(crate) findings: Vec<Finding>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct DetectedQueue {
+    pub(crate) recipe: DetectedRecipe,
+    pub(crate) kind: QueueKind,
+    /// The directory of the items.
+    pub(crate) items: ZnodePath,
+    pub(crate) item_kind: MemberKind,
+    /// The directory in which consumers mark the items that they have taken.
+    pub(crate) taken: Option<ZnodePath>,
+    pub(crate) depth: u32,
+    pub(crate) taken_items: TakenItems,
+    pub(crate) oldest: Option<Timestamp>,
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// The mark of a consumer whose item does not exist.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct OrphanedMark {
+    pub(crate) path: ZnodePath,
+    pub(crate) czxid: Zxid,
+}
+
+impl DetectedRecipe {
+    fn new(recipe: &Recipe, directory: &Directory<'_>) -> Self {
+        let &Recipe { names, hands_off, layout, .. } = recipe;
+        Self { names, declared: None, confidence: recipe.confidence(directory), hands_off, layout }
+    }
+
+    pub(crate) fn libraries(&self) -> RecipeNames {
+        self.declared.as_ref().map_or_else(|| names_of(self.names), |declared| declared.recipe())
+    }
+
+    /// How it was recognised, as a sentence.
+    pub(crate) fn because(&self) -> String {
+        match self.declared.as_deref().map(Declared::declaration) {
+            None => format!("It has the layout of {}: {}", self.libraries(), self.layout),
+            Some(declaration) => format!(
+                "The configuration declares it as `{}`: the path matches `{}`, and its members are named `{}`.",
+                declaration.name, declaration.path, declaration.members
+            ),
+        }
+    }
+}
+
+impl DetectedLock {
+    pub(super) fn new(directory: &Directory<'_>, recipe: &Recipe, kind: LockKind, rule: HolderRule) -> Self {
+        Self {
+            recipe: DetectedRecipe::new(recipe, directory),
+            kind,
+            capacity: rule.capacity(directory),
+            rule,
+            release: if kind == LockKind::Group { ReleaseRule::GROUP_MEMBER } else { recipe.release },
+            counts: rule.counts(directory),
+            findings: directory_findings::of_lock(directory, &rule),
+        }
+    }
+
+    /// The same lock without contenders.
+    pub(crate) fn idle(&self) -> Self {
+        Self { counts: LockCounts::default(), findings: Vec::new(), ..self.clone() }
+    }
+
+    /// Whether the directory has no members. The companion that some recipes create beside them may remain: the last participant of a
+    /// Curator double barrier deletes `ready` after its own znode.
+    pub(crate) fn is_empty(&self, directory: &Znode) -> bool {
+        let companion = self.rule.member_kind().and_then(MemberKind::companion_name);
+        let companion = companion.and_then(|name| directory.child(name));
+        directory.child_count() == usize::from(companion.is_some())
+    }
+}
+
+impl DetectedQueue {
+    pub(super) fn new(
+        directory: &Directory<'_>,
+        recipe: &Recipe,
+        kind: QueueKind,
+        layout: QueueLayout,
+    ) -> Option<Self> {
+        let (items, item_kind, taken) = layout.locate(directory)?;
+        let members = directory.member_indexes.get(&items).and_then(|index| index.members(item_kind));
+        let first = members.and_then(|members| members.in_creation_order().next());
+        let oldest = first.and_then(|name| directory.tree.get(&items)?.child(name));
+        let taken_items = taken.as_ref().and_then(|taken| TakenItems::scan(directory, &items, taken));
+        let mut queue = Self {
+            recipe: DetectedRecipe::new(recipe, directory),
+            kind,
+            item_kind,
+            depth: saturating_u32(members.map_or(0, Members::len)),
+            taken_items: taken_items.unwrap_or_default(),
+            oldest: oldest.map(|item| item.stat().ctime),
+            findings: Vec::new(),
+            items,
+            taken,
+        };
+        queue.findings = directory_findings::of_queue(directory, &queue.items, item_kind);
+        Some(queue)
+    }
+
+    /// The same queue without items.
+    pub(crate) fn idle(&self) -> Self {
+        Self {
+            depth: 0,
+            taken_items: self.taken_items.in_flight.map(|_| TakenItems::NONE).unwrap_or_default(),
+            oldest: None,
+            findings: Vec::new(),
+            ..self.clone()
+        }
+    }
+}
+
+impl QueueLayout {
+    pub(super) fn applies_to(self, directory: &Directory<'_>) -> bool {
+        let has = |kind| directory.members(kind).is_some();
+        match self {
+            Self::Children(kind) => has(kind),
+            // Such items are ignored by consumers, but the directory is still a queue.
+            Self::Curator => has(MemberKind::CuratorItem) || has(MemberKind::CuratorGrown),
+            Self::Kazoo => super::kazoo::is_locking_queue(directory),
+            Self::TaskFlow => has(MemberKind::TaskflowJob),
+        }
+    }
+
+    /// The directory of the items, their kind, and the directory of the marks.
+    fn locate(self, directory: &Directory<'_>) -> Option<(ZnodePath, MemberKind, Option<ZnodePath>)> {
+        let path = directory.path.clone();
+        Some(match self {
+            Self::Children(kind) => (path, kind, None),
+            Self::Curator => (path, MemberKind::CuratorItem, directory.lock_path()),
+            Self::Kazoo => {
+                (path.child("entries").ok()?, MemberKind::KazooEntry, Some(path.child("taken").ok()?))
+            }
+            Self::TaskFlow => (path.clone(), MemberKind::TaskflowJob, Some(path)),
+        })
+    }
+}
+
+/// The items that consumers have taken, according to their marks. The numbers are `None` if consumers set no marks.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct TakenItems {
+    pub(crate) in_flight: Option<u32>,
+    pub(crate) consumers: Option<u32>,
+    /// When the first of them was taken.
+    pub(crate) since: Option<Timestamp>,
+    pub(crate) orphans: Vec<OrphanedMark>,
+}
+
+impl TakenItems {
+    /// Beyond this number marks are only counted.
+    pub(crate) const MAX_SCANNED: usize = 1_000;
+    const NONE: Self = Self { in_flight: Some(0), consumers: Some(0), since: None, orphans: Vec::new() };
+
+    fn scan(directory: &Directory<'_>, items_path: &ZnodePath, taken: &ZnodePath) -> Option<Self> {
+        let (items, marks) = (directory.tree.get(items_path)?, directory.tree.get(taken)?);
+        let index = directory.member_indexes.get(taken);
+        let kinds = [MemberKind::KazooTaken, MemberKind::CuratorItemLock, MemberKind::TaskflowClaim];
+        let Some(members) = kinds.into_iter().find_map(|kind| index?.members(kind)) else {
+            // An empty `taken` of kazoo and a job board without claims show that no item is taken. Another empty directory may only be
+            // named like a lock path.
+            let is_known = taken.name() == "taken" || taken == items_path;
+            return is_known.then_some(Self::NONE);
+        };
+        let (mut orphans, mut since) = (Vec::new(), None::<Timestamp>);
+        let mut sessions = BTreeSet::<SessionId>::new();
+        for position in members.ordered.iter().take(Self::MAX_SCANNED) {
+            let Some(mark) = marks.child(&position.name).map(Znode::stat) else { continue };
+            sessions.extend(mark.owner());
+            let item =
+                if taken == items_path { position.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX) } else { None };
+            if items.child(item.unwrap_or(&position.name)).is_none() {
+                let path = taken.child(&position.name).ok();
+                orphans.extend(path.map(|path| OrphanedMark { path, czxid: mark.czxid }));
+            } else {
+                since = Some(since.map_or(mark.ctime, |since| since.min(mark.ctime)));
+            }
+        }
+        Some(Self {
+            in_flight: Some(saturating_u32(members.len().saturating_sub(orphans.len()))),
+            consumers: Some(saturating_u32(sessions.len())),
+            since,
+            orphans,
+        })
+    }
+}

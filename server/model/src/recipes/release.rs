@@ -1,0 +1,58 @@
+//! How a library reacts when one of its znodes is deleted. Most reactions were observed with the real library.
+
+/// How a holder can be released, and how its library reacts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReleaseRule {
+    pub(crate) pin: IdentityPin,
+    /// Whether the holder can be asked to release, by writing `__REVOKE__` as its data. If not, the reason as a sentence.
+    pub(crate) revoke: Result<(), &'static str>,
+    /// How the old holder reacts to the release, as a sentence.
+    pub(crate) reaction: &'static str,
+    /// The code of the reaction in a plan.
+    pub(crate) reaction_code: &'static str,
+    /// What happens when the old holder releases the lock later, as a sentence. Empty if it never does.
+    pub(crate) late_release: &'static str,
+    /// How a waiter reacts if its znode is deleted, as a sentence. It explains why waiters are never deleted.
+    pub(crate) waiter_deleted: &'static str,
+}
+
+/// How to make sure that exactly the znode that the operator saw is deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IdentityPin {
+    /// Its name is never used twice.
+    UniqueName,
+    /// Its name is never used twice while its parent exists, so the parent is pinned.
+    Parent,
+    /// Its name may be reused: write its own data back and compare the stat.
+    Touch,
+    /// It is never deleted, because the consequences are unknown or harmful.
+    Never,
+}
+
+impl ReleaseRule {
+    /// The defaults: the old holder doesn't notice the release, and a name is unique in its directory.
+    pub(super) const COMMON: Self = Self {
+        pin: IdentityPin::Parent,
+        revoke: Err("This library does not listen for requests to release."),
+        reaction: "",
+        reaction_code: "old_holder_not_told",
+        late_release: "",
+        waiter_deleted: "",
+    };
+
+    pub(super) const UNKNOWN: Self = Self {
+        pin: IdentityPin::Never,
+        revoke: Err("There is no known way to ask a holder of this recipe to release."),
+        reaction: "The old holder is not notified: it may continue as if it held the lock.",
+        reaction_code: "old_holder_unknown",
+        late_release: "",
+        waiter_deleted: "It is not known what its program does when its znode is deleted.",
+    };
+
+    pub(super) const GROUP_MEMBER: Self = Self {
+        revoke: Err("It is a member of a group and holds nothing that it could release."),
+        waiter_deleted: "Its client may create it again within a second, as Curator's GroupMember does, or leave the group without \
+                         noticing.",
+        ..Self::UNKNOWN
+    };
+}

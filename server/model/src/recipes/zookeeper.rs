@@ -1,0 +1,196 @@
+//! ZooKeeper's own recipes in Java (`zookeeper-recipes-*`) and C, 3.8, and those of its documentation (Recipes and Solutions).
+
+use zooscope_protocol::{Confidence, LockKind, QueueKind, ZnodePath};
+
+use super::Makes::{Lock, Queue};
+use super::release::ReleaseRule;
+use super::{QueueLayout, Recipe};
+use crate::holders::HolderRule;
+use crate::members::{Directory, MemberKind, Members, sequence};
+
+/// `WriteLock` in Java. A waiter asks whether its predecessor exists.
+pub(super) const WRITE_LOCK: Recipe = Recipe {
+    names: &["zookeeper.WriteLock"],
+    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::ApacheLock)),
+    layout: "`x-<session, decimal>-<seq>` ephemeral, data the bytes 12 34: the lowest number holds.",
+    release: ReleaseRule {
+        reaction: "The old holder is not notified: WriteLock still reports that it owns the lock (`isOwner`).",
+        late_release: "If the old holder calls unlock() later, the call succeeds and the new holder keeps the lock.",
+        waiter_deleted: "WriteLock hangs forever: it never creates its znode again and is never called back.",
+        ..ReleaseRule::COMMON
+    },
+    ..Recipe::DEFAULT
+};
+
+/// `LeaderElectionSupport` in Java. A candidate asks whether its predecessor exists. It fails if a child has another name, because it
+/// expects a number in every name. Tutorials use the same names with rules of their own.
+pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
+    names: &["zookeeper.LeaderElectionSupport", "zookeeper-docs.LeaderElection"],
+    makes: Lock(LockKind::Election, HolderRule::leader(MemberKind::ApacheCandidate)),
+    confidence: Confidence::Likely,
+    layout: "`n_<seq>` ephemeral, data the host name: the lowest number leads.",
+    release: ReleaseRule {
+        reaction: "The old leader is not notified: LeaderElectionSupport still acts as if it were the leader.",
+        late_release: "If the old leader calls stop() later, it gets the event FAILED and the new leader keeps leading.",
+        waiter_deleted: "This client never leads again, and the election may remain without a leader.",
+        ..ReleaseRule::COMMON
+    },
+    ..Recipe::DEFAULT
+};
+
+/// The lock in C (`zoo_lock.c`). A waiter asks whether its predecessor exists.
+pub(super) const C_LOCK: Recipe = Recipe {
+    names: &["zookeeper-c.zoo_lock"],
+    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::NativeLock)),
+    layout: "`x-<session, 16 hex digits>-<seq>` ephemeral: the lowest number holds.",
+    release: ReleaseRule {
+        reaction: "The old holder is not notified: `zkr_lock_lock` still reports that it owns the lock (`isowner`).",
+        late_release: "If the old holder calls `zkr_lock_unlock` later, it returns 0 and the new holder keeps the lock.",
+        waiter_deleted: "zoo_lock notices this only when its predecessor leaves, and then queues again at the tail.",
+        ..ReleaseRule::COMMON
+    },
+    ..Recipe::DEFAULT
+};
+
+/// The queues in Java and C, Curator's `SimpleDistributedQueue` (5.7) and the queue of the `zookeeper` crate (Rust), which share one
+/// layout. A consumer deletes an item before it processes it. Solr's overseer uses the same names.
+pub(super) const QUEUE: Recipe = Recipe {
+    names: &[
+        "curator.SimpleDistributedQueue",
+        "zookeeper.DistributedQueue",
+        "zookeeper-c.queue",
+        "zookeeper-crate.queue",
+    ],
+    makes: Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
+    layout: "`qn-<seq>` persistent.",
+    ..Recipe::DEFAULT
+};
+
+/// The shared lock of the documentation.
+pub(super) const DOCUMENTED_SHARED_LOCK: Recipe = Recipe {
+    names: &["zookeeper-docs.SharedLock"],
+    makes: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::SharedLock)),
+    confidence: Confidence::Likely,
+    layout: "Only `read-<seq>` and `write-<seq>`, ephemeral, in one queue.",
+    matches: |directory| directory.all_are(MemberKind::SharedLock),
+    ..Recipe::DEFAULT
+};
+
+/// Hand-written locks after the documentation.
+///
+/// Groups look the same (HiveServer2's `serverUri=…;sequence=<seq>`, ServerSets' `member_<seq>`), and so do logs, apart from being
+/// persistent. So every child must be ephemeral and have a number. In addition, the servers' watches must show that each child waits for
+/// its predecessor (see `lock_candidates`), or the names must contain a word for a lock or an election and none for members.
+pub(super) const DOCUMENTED_LOCK: Recipe = Recipe {
+    names: &["zookeeper-docs.Lock"],
+    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::Sequential)),
+    confidence: Confidence::Likely,
+    layout: "Only `<anything><seq>`, ephemeral. A name contains a word for a lock, or each child watches its predecessor: the lowest \
+             number holds.",
+    matches: |directory| kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Mutex),
+    ..Recipe::DEFAULT
+};
+
+pub(super) const DOCUMENTED_ELECTION: Recipe = Recipe {
+    names: &["zookeeper-docs.LeaderElection"],
+    makes: Lock(LockKind::Election, HolderRule::leader(MemberKind::Sequential)),
+    layout: "Only `<anything><seq>`, ephemeral. A name contains a word for an election: the lowest number leads.",
+    matches: |directory| kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Election),
+    ..DOCUMENTED_LOCK
+};
+
+/// As [`DOCUMENTED_LOCK`], with names that are only a number.
+pub(super) const DOCUMENTED_LOCK_OF_NUMBERS: Recipe = Recipe {
+    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::BareLock)),
+    matches: |directory| kind_of_unknown(directory, MemberKind::BareLock) == Some(LockKind::Mutex),
+    ..DOCUMENTED_LOCK
+};
+
+pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
+    makes: Lock(LockKind::Election, HolderRule::leader(MemberKind::BareLock)),
+    matches: |directory| kind_of_unknown(directory, MemberKind::BareLock) == Some(LockKind::Election),
+    ..DOCUMENTED_ELECTION
+};
+
+/// Whether the directory of an unknown program is a lock or an election.
+fn kind_of_unknown(directory: &Directory<'_>, members: MemberKind) -> Option<LockKind> {
+    directory.all_are(members).then_some(())?;
+    let first = directory.members(members).and_then(Members::first)?;
+    let (label, _) = sequence::split(&first.name)?;
+    let is_queue = directory.member_index.is_some_and(|index| index.watches_predecessors);
+    if is_membership(label) && !is_queue {
+        return None;
+    }
+    let names = [label, directory.path.name(), directory.parent_name()];
+    names.into_iter().find_map(kind_of_name).or_else(|| is_queue.then_some(LockKind::Mutex))
+}
+
+/// Words for an election.
+const ELECTION: [&str; 9] =
+    ["ballot", "candidate", "candidates", "elect", "election", "elections", "leader", "leaders", "master"];
+/// Words for a lock, besides those that end in `lock`.
+const LOCK: [&str; 5] = ["latch", "locks", "mutex", "mutexes", "semaphore"];
+/// Words for a member of a group, whatever the directory is called.
+const MEMBERSHIP: [&str; 14] = [
+    "agent", "broker", "client", "consumer", "host", "instance", "member", "peer", "provider", "replica",
+    "server", "service", "session", "worker",
+];
+
+/// The words of a name in lower case. A capital after a small letter begins a new word.
+fn words(name: &str) -> Vec<String> {
+    let mut words = vec![String::new()];
+    let mut after_small = false;
+    for c in name.chars() {
+        if !c.is_alphabetic() || (after_small && c.is_uppercase()) {
+            words.push(String::new());
+        }
+        if let Some(word) = words.last_mut().filter(|_| c.is_alphabetic()) {
+            word.extend(c.to_lowercase());
+        }
+        after_small = c.is_lowercase();
+    }
+    words
+}
+
+fn kind_of_name(name: &str) -> Option<LockKind> {
+    let is_lock = |word: &str| {
+        (word.ends_with("lock") && !word.ends_with("block") && !word.ends_with("clock"))
+            || LOCK.contains(&word)
+    };
+    let words = words(name);
+    if words.iter().any(|word| ELECTION.contains(&word.as_str())) {
+        return Some(LockKind::Election);
+    }
+    // ClickHouse before 20 numbers its blocks with `abandonable_lock-<seq>`, which nobody waits for.
+    let is_abandonable = words.iter().any(|word| word == "abandonable");
+    (!is_abandonable && words.iter().any(|word| is_lock(word))).then_some(LockKind::Mutex)
+}
+
+/// The kind of lock that the name of its directory suggests, or else the name of the parent.
+pub(crate) fn kind_by_name(lock: &ZnodePath) -> Option<LockKind> {
+    kind_of_name(lock.name()).or_else(|| kind_of_name(lock.parent()?.name()))
+}
+
+fn is_membership(label: &str) -> bool {
+    label.contains('=') || words(label).iter().any(|word| MEMBERSHIP.contains(&word.as_str()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_of_name_tell_lock_or_election() {
+        for name in ["lock", "my-lock-", "writelock_", "resourceLock", "locks", "mutex-"] {
+            assert_eq!(kind_of_name(name), Some(LockKind::Mutex), "{name}");
+        }
+        for name in ["leader", "leaderElection", "candidate_", "MASTER"] {
+            assert_eq!(kind_of_name(name), Some(LockKind::Election), "{name}");
+        }
+        for name in ["block-", "clock", "temp", "config_change_", "abandonable_lock-", "blocked", ""] {
+            assert_eq!(kind_of_name(name), None, "{name}");
+        }
+        assert!(is_membership("serverUri=host:10001;version=2;sequence="));
+        assert!(is_membership("member_") && is_membership("myServer-") && !is_membership("lock-"));
+    }
+}

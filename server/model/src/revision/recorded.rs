@@ -1,0 +1,321 @@
+//! What a recorder stores of a cluster's locks and sessions, and the revision that it describes later.
+//!
+//! The znodes around a lock that identified it are not recorded. So the lock is recognised again by the names of its recipe.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
+use serde::{Deserialize, Serialize};
+use zooscope_protocol::{
+    ClientInfo, ClusterInfo, Confidence, Member, MemberState, Queue, RecipeNames, SessionId, Stat, Timestamp,
+    ZnodePath,
+};
+
+use super::Revision;
+use crate::catalog::Catalog;
+use crate::history::{History, StalledLease, Tenure};
+use crate::holders::HolderRule;
+use crate::members::{Declarations, INNER_LOCK_SUFFIX};
+use crate::recipes::{DetectedLock, outer_directory};
+use crate::session_report::SessionReport;
+use crate::state::ClusterState;
+use crate::tree::{Record, Tree, Znode, diff};
+
+/// A znode that shows a lock or a session: the directory of a lock, a child of it, or any ephemeral znode.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RecordedZnode {
+    /// Only what views of locks and sessions show.
+    pub record: Record,
+    /// How the lock at this path was recognised.
+    pub recipe: Option<LockRecipe>,
+    /// The lock for which it contends. `None` for a member of a group, which has nothing to hold.
+    pub lock: Option<ZnodePath>,
+    /// Since when it has been the first holder of its lock, if the console saw that.
+    pub held_since: Option<Timestamp>,
+    /// Since when it is a pending lease that its semaphore should have granted.
+    pub stalled_since: Option<Timestamp>,
+}
+
+/// How a lock was recognised.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockRecipe {
+    pub recipe: RecipeNames,
+    pub confidence: Confidence,
+}
+
+/// A change of a znode. `before` is `None` if it was created, `after` is `None` if it was deleted.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ZnodeChange {
+    pub path: ZnodePath,
+    pub before: Option<RecordedZnode>,
+    pub after: Option<RecordedZnode>,
+}
+
+/// What happened to the znodes of locks and sessions from one revision to another.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RecordedChanges {
+    /// Sorted by path, so that parents come first.
+    pub znodes: Vec<ZnodeChange>,
+    /// The contenders that hold their lock now and did not before.
+    pub acquired: BTreeSet<ZnodePath>,
+}
+
+/// What was recorded of a cluster at one moment.
+#[derive(Debug, Clone, Default)]
+pub struct RecordedMoment {
+    pub declarations: Arc<Declarations>,
+    pub znodes: BTreeMap<ZnodePath, RecordedZnode>,
+    pub queues: Vec<Queue>,
+    /// The addresses of clients by session.
+    pub clients: BTreeMap<SessionId, String>,
+}
+
+impl RecordedChanges {
+    /// All znodes of locks and sessions in a revision, as if they had just joined.
+    pub fn all(revision: &Revision) -> Self {
+        let ephemerals = &revision.catalog.ephemerals;
+        let owned = ephemerals.sessions().flat_map(|session| ephemerals.owned_by(session));
+        let mut paths: BTreeSet<ZnodePath> = owned.map(|(_, path)| path.clone()).collect();
+        for (path, lock) in revision.locks() {
+            add_znodes(revision, path, lock, &mut paths);
+        }
+        Self::of_paths(&Revision::default(), revision, paths)
+    }
+
+    /// The changes from one revision to a later one. They cost as much as the two differ.
+    pub fn between(before: &Revision, after: &Revision) -> Self {
+        let differences = diff(&before.tree, &after.tree);
+        let mut paths: BTreeSet<ZnodePath> =
+            differences.into_iter().map(|difference| difference.path).collect();
+        let (was, is) = (&before.history, &after.history);
+        let locks = changed_entries(&before.catalog.locks, &after.catalog.locks);
+        let locks = locks.chain(changed_entries(&was.idle_locks, &is.idle_locks)).map(|(path, _)| path);
+        // The children of a directory that is recognised differently have changed, too.
+        for path in locks.filter(|path| recognition(before, path) != recognition(after, path)) {
+            for state in [before, after] {
+                if let Some(lock) = state.lock(path) {
+                    add_znodes(state, path, lock, &mut paths);
+                }
+            }
+        }
+        for (_, tenures) in changed_entries(&was.tenures, &is.tenures) {
+            paths.extend(tenures.into_iter().flatten().map(|tenure| tenure.holder.clone()));
+        }
+        for (_, stalled) in changed_entries(&was.stalled_leases, &is.stalled_leases) {
+            paths.extend(stalled.into_iter().flatten().map(|stalled| stalled.lease.clone()));
+        }
+        Self::of_paths(before, after, paths)
+    }
+
+    fn of_paths(before: &Revision, after: &Revision, paths: BTreeSet<ZnodePath>) -> Self {
+        let change = |path: ZnodePath| {
+            let (before, after) = (RecordedZnode::at(before, &path), RecordedZnode::at(after, &path));
+            (before != after).then_some(ZnodeChange { path, before, after })
+        };
+        let znodes: Vec<ZnodeChange> = paths.into_iter().filter_map(change).collect();
+        let acquired = find_acquired(before, after, &znodes);
+        Self { znodes, acquired }
+    }
+}
+
+impl RecordedZnode {
+    /// `None` if the znode shows neither a lock nor a session.
+    fn at(state: &ClusterState, path: &ZnodePath) -> Option<Self> {
+        let znode = state.tree.get(path)?;
+        let is_directory = is_lock_directory(state, path);
+        let is_in_lock =
+            is_directory || path.parent().is_some_and(|parent| is_lock_directory(state, &parent));
+        if !is_in_lock && znode.stat().owner().is_none() {
+            return None;
+        }
+        let contender = contender(state, path);
+        let lock = contender.as_ref().map(|(lock, _)| lock);
+        let tenure = lock.and_then(|lock| state.history.tenures.get(lock));
+        let tenure = tenure.filter(|tenure| tenure.holder == *path && tenure.seen);
+        let stalled = lock.and_then(|lock| state.history.stalled_leases.get(lock));
+        let stalled = stalled.filter(|stalled| stalled.lease == *path);
+        Some(Self {
+            record: shown_part(znode.record(), is_directory, is_in_lock),
+            recipe: state.lock(path).map(|lock| LockRecipe {
+                recipe: lock.recipe.libraries(),
+                confidence: lock.recipe.confidence,
+            }),
+            held_since: tenure.map(|tenure| tenure.since),
+            stalled_since: stalled.map(|stalled| stalled.since),
+            lock: contender.filter(|(_, member)| member.state != MemberState::Present).map(|(lock, _)| lock),
+        })
+    }
+}
+
+impl Revision {
+    /// The revision that was recorded. It has all locks and sessions, samples instead of queues, and no other znodes.
+    pub fn recorded(info: ClusterInfo, at: Timestamp, moment: RecordedMoment) -> Self {
+        let RecordedMoment { declarations, znodes, queues, clients } = moment;
+        let mut tree = Tree::default();
+        for (path, znode) in &znodes {
+            put_with_parents(&mut tree, path, &znode.record);
+        }
+        // Whether a queue is visible depends on its znode.
+        for queue in queues.iter().filter(|queue| !znodes.contains_key(&queue.path)) {
+            put_with_parents(&mut tree, &queue.path, &Record::default());
+        }
+        let locks = znodes.iter().filter_map(|(path, znode)| {
+            znode.recipe.as_ref().map(|LockRecipe { recipe, confidence }| (path, recipe, *confidence))
+        });
+        let catalog = Catalog::recorded(&tree, declarations, locks);
+        let clients = clients.into_iter().filter(|(session, _)| catalog.ephemerals.count(*session) > 0);
+        let clients = clients.map(|(session, address)| {
+            (session, ClientInfo { client: Some(address), ..ClientInfo::default() })
+        });
+        let session_report = SessionReport { clients: clients.collect(), ..SessionReport::default() };
+        let state = ClusterState {
+            at,
+            info: ClusterInfo { znodes: tree.len(), ..info },
+            history: recorded_history(&tree, &catalog, &znodes),
+            session_report: Arc::new(session_report),
+            queue_samples: queues.into_iter().map(|queue| (queue.path.clone(), Arc::new(queue))).collect(),
+            tree,
+            catalog,
+            ..ClusterState::default()
+        };
+        Self { state, ..Self::default() }
+    }
+}
+
+fn recorded_history(tree: &Tree, catalog: &Catalog, znodes: &BTreeMap<ZnodePath, RecordedZnode>) -> History {
+    let mut history = History::default();
+    for (path, lock) in &catalog.locks {
+        let Some(directory) = catalog.directory(tree, path) else { continue };
+        if let Some(holder) = lock.rule.holders(&directory, 1).pop() {
+            let seen = znodes.get(&holder.path).and_then(|znode| znode.held_since);
+            let since = seen.unwrap_or(holder.created);
+            let tenure = Tenure { holder: holder.path, czxid: holder.czxid, since, seen: seen.is_some() };
+            history.tenures.insert(path.clone(), tenure);
+        }
+        let first = lock.rule.waiters(&directory, 1).pop();
+        let first = first.and_then(|first| Some((znodes.get(&first.path)?.stalled_since?, first)));
+        if let Some((since, Member { path: lease, czxid, .. })) = first {
+            history.stalled_leases.insert(path.clone(), StalledLease { lease, czxid, since });
+        }
+    }
+    history
+}
+
+/// Creates missing parents without data.
+fn put_with_parents(tree: &mut Tree, path: &ZnodePath, record: &Record) {
+    let parents = std::iter::successors(path.parent(), ZnodePath::parent);
+    let missing: Vec<ZnodePath> = parents.take_while(|parent| tree.get(parent).is_none()).collect();
+    for parent in missing.iter().rev() {
+        tree.put(parent, Record::default());
+    }
+    tree.put(path, record.clone());
+}
+
+/// The keys whose values differ, with the old and the new value.
+fn changed_entries<'a, T: PartialEq>(
+    before: &'a OrdMap<ZnodePath, T>,
+    after: &'a OrdMap<ZnodePath, T>,
+) -> impl Iterator<Item = (&'a ZnodePath, [Option<&'a T>; 2])> {
+    before.diff(after).map(|change| match change {
+        DiffItem::Add(path, is) => (path, [None, Some(is)]),
+        DiffItem::Remove(path, was) => (path, [Some(was), None]),
+        DiffItem::Update { old: (_, was), new: (path, is) } => (path, [Some(was), Some(is)]),
+    })
+}
+
+/// What decides which znodes contend for the lock at a path.
+fn recognition(state: &ClusterState, path: &ZnodePath) -> Option<(LockRecipe, HolderRule)> {
+    let DetectedLock { recipe, rule, .. } = state.lock(path)?;
+    Some((LockRecipe { recipe: recipe.libraries(), confidence: recipe.confidence }, *rule))
+}
+
+/// Adds the directories of a lock and their children.
+fn add_znodes(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock, found: &mut BTreeSet<ZnodePath>) {
+    for directory in directories(path, lock.rule) {
+        let children = state.tree.get(&directory).into_iter().flat_map(Znode::children);
+        found.extend(children.filter_map(|(name, _)| directory.child(name).ok()));
+        found.insert(directory);
+    }
+}
+
+/// The directories in which a lock has its contenders: its own, and the parts of a semaphore.
+fn directories(path: &ZnodePath, rule: HolderRule) -> Vec<ZnodePath> {
+    let parts = match rule {
+        HolderRule::CuratorSemaphore => vec![path.child("leases"), path.child("locks")],
+        HolderRule::KazooSemaphore => {
+            let inner = format!("{}{INNER_LOCK_SUFFIX}", path.name());
+            path.parent().map(|parent| parent.child(&inner)).into_iter().collect()
+        }
+        _ => Vec::new(),
+    };
+    std::iter::once(path.clone()).chain(parts.into_iter().flatten()).collect()
+}
+
+fn is_lock_directory(state: &ClusterState, directory: &ZnodePath) -> bool {
+    state.lock(directory).is_some()
+        || outer_directory(directory).is_some_and(|path| {
+            state.lock(&path).is_some_and(|lock| directories(&path, lock.rule).contains(directory))
+        })
+}
+
+/// The lock for which a znode contends, and the znode as its member.
+fn contender(state: &ClusterState, path: &ZnodePath) -> Option<(ZnodePath, Member)> {
+    let (lock_path, lock) = state.lock_of(path)?;
+    let member = lock.rule.member(&state.directory(&lock_path)?, path)?;
+    Some((lock_path, member))
+}
+
+/// Leaves out what no view of locks and sessions shows, because some of it changes all the time.
+fn shown_part(record: &Record, is_lock_directory: bool, is_in_lock: bool) -> Record {
+    let Stat { czxid, ctime, mtime, version, cversion, num_children, ephemeral_owner, .. } = record.stat;
+    let stat = Stat { czxid, ctime, mtime: ctime, ephemeral_owner, ..Stat::default() };
+    if !is_in_lock {
+        return Record { stat, ..Record::default() };
+    }
+    let data_length = i32::try_from(record.data.len()).unwrap_or(i32::MAX);
+    let (cversion, num_children) = if is_lock_directory { (cversion, num_children) } else { (0, 0) };
+    Record { stat: Stat { mtime, version, data_length, cversion, num_children, ..stat }, ..record.clone() }
+}
+
+fn find_acquired(
+    before: &ClusterState,
+    after: &ClusterState,
+    changes: &[ZnodeChange],
+) -> BTreeSet<ZnodePath> {
+    let state_of = |path: &ZnodePath| contender(after, path).map(|(_, member)| member.state);
+    let still_waits =
+        |waiter: &Member| matches!(state_of(&waiter.path), Some(MemberState::Waiting | MemberState::Pending));
+    let joined = changes.iter().filter(|change| {
+        let contends = |znode: &RecordedZnode| (znode.lock.clone(), znode.record.stat.czxid);
+        let (was, is) = (change.before.as_ref().map(contends), change.after.as_ref().map(contends));
+        was != is && is.is_some_and(|(lock, _)| lock.is_some())
+    });
+    let locks: BTreeSet<ZnodePath> =
+        changes.iter().filter_map(|change| Some(before.lock_of(&change.path)?.0)).collect();
+    let served = locks.iter().flat_map(|lock| first_waiters(before, lock, &still_waits));
+    let candidates = joined.map(|change| change.path.clone()).chain(served);
+    candidates.filter(|path| state_of(path) == Some(MemberState::Holding)).collect()
+}
+
+/// The waiters of a lock before the first one that still waits. Those after it still wait, too.
+fn first_waiters(
+    state: &ClusterState,
+    lock_path: &ZnodePath,
+    still_waits: &impl Fn(&Member) -> bool,
+) -> Vec<ZnodePath> {
+    let Some((lock, directory)) = state.lock(lock_path).zip(state.directory(lock_path)) else {
+        return Vec::new();
+    };
+    let mut limit = 8;
+    loop {
+        let waiters = lock.rule.waiters(&directory, limit);
+        let end = waiters.iter().position(still_waits);
+        if end.is_some() || waiters.len() < limit {
+            let served = waiters.into_iter().take(end.unwrap_or(limit));
+            return served.map(|waiter| waiter.path).collect();
+        }
+        limit *= 4;
+    }
+}

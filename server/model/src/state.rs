@@ -1,0 +1,246 @@
+//! The state of a cluster at one moment: its tree, and the data that is updated with it.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use zooscope_protocol::{
+    ClusterInfo, ClusterStatus, Member, Queue, RevisionId, SessionId, Severity, Timestamp, ZnodePath, Zxid,
+};
+
+use crate::catalog::{Catalog, CatalogUpdate};
+use crate::history::{Change, History, ReturningItem, StalledLease};
+use crate::holders::HolderRule;
+use crate::lock_candidates::{confirmed_candidates, lock_candidates};
+use crate::members::{Declarations, Directory};
+use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
+use crate::session_report::SessionReport;
+use crate::tree::{Difference, Tree, diff};
+use crate::watch_analysis::{WatchAnalysis, WatchedLock};
+
+#[derive(Debug, Clone, Default)]
+pub struct ClusterState {
+    pub id: RevisionId,
+    pub at: Timestamp,
+    pub info: ClusterInfo,
+    pub tree: Tree,
+    pub catalog: Catalog,
+    pub history: History,
+    pub session_report: Arc<SessionReport>,
+    pub(crate) watch_analysis: Arc<WatchAnalysis>,
+    pub thresholds: Arc<Thresholds>,
+    /// The queues of a recorded revision, whose items are unknown. Empty in a live one.
+    pub(crate) queue_samples: OrdMap<ZnodePath, Arc<Queue>>,
+}
+
+/// The thresholds of findings, in seconds unless stated otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Thresholds {
+    /// How long a lock is held while others wait for it.
+    pub held: SeverityLevels,
+    /// How long a contender waits.
+    pub waiting: SeverityLevels,
+    /// How long no item leaves a queue, or its first item stays while others leave.
+    pub queue: u64,
+    /// How long a consumer has an item.
+    pub taken: u64,
+    /// How many times an item comes back within ten minutes.
+    pub returns: u32,
+    /// How long a lease of a Curator semaphore stays pending after another one was returned.
+    pub wedged: u64,
+    /// The age of an empty directory that is considered left over.
+    pub left_over: u64,
+    /// The age of a persistent lease whose client may be gone.
+    pub abandoned: u64,
+}
+
+/// The number of seconds after which a finding has each severity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SeverityLevels {
+    /// [`Severity::Info`].
+    pub watch: u64,
+    pub warn: u64,
+    pub critical: u64,
+}
+
+impl Default for Thresholds {
+    fn default() -> Self {
+        Self {
+            held: SeverityLevels { watch: 60, warn: 300, critical: 600 },
+            waiting: SeverityLevels { watch: 10, warn: 30, critical: 60 },
+            queue: 300,
+            taken: 300,
+            returns: 5,
+            wedged: 120,
+            left_over: 86_400,
+            abandoned: 600,
+        }
+    }
+}
+
+impl SeverityLevels {
+    pub(crate) fn severity(self, millis: u64) -> Option<Severity> {
+        match millis / 1_000 {
+            seconds if seconds >= self.critical => Some(Severity::Critical),
+            seconds if seconds >= self.warn => Some(Severity::Warn),
+            seconds if seconds >= self.watch => Some(Severity::Info),
+            _ => None,
+        }
+    }
+}
+
+impl ClusterState {
+    /// The next state, with this tree, and whether a lock may have changed. Processes only the differences between the trees.
+    pub(crate) fn next(&self, tree: Tree, mut info: ClusterInfo, at: Timestamp) -> (Self, bool) {
+        let is_complete = self.info.status == ClusterStatus::Live && info.status == ClusterStatus::Live;
+        if !matches!(info.status, ClusterStatus::Connecting | ClusterStatus::Scanning) {
+            info.znodes = tree.len();
+        }
+        let (mut next, locks_changed) = if self.tree.is_same(&tree) {
+            (self.successor(at), false)
+        } else {
+            let is_first = Catalog::is_first(&self.tree, &tree);
+            let differences = if is_first { Vec::new() } else { diff(&self.tree, &tree) };
+            let update = self.catalog.updated(&self.tree, &tree, &differences);
+            let is_lock =
+                |path| self.catalog.locks.contains_key(path) || update.catalog.locks.contains_key(path);
+            let locks_changed = update.changed.iter().any(is_lock);
+            (self.with_catalog(tree, update, &differences, at, is_complete), locks_changed)
+        };
+        next.info = ClusterInfo { revision: next.id, ..info };
+        (next, locks_changed)
+    }
+
+    /// The state one second later without a change of the tree. `None` if no finding depends on the time: nobody waits, and there is
+    /// neither a queue nor a semaphore.
+    pub(crate) fn tick(&self, at: Timestamp) -> Option<Self> {
+        let has_queues = !self.catalog.queues.is_empty() || !self.history.idle_queues.is_empty();
+        // The leases of a semaphore may be persistent, which matters once they are old.
+        let ages =
+            |lock: &Arc<DetectedLock>| lock.counts.blocked > 0 || lock.rule == HolderRule::KazooSemaphore;
+        let is_live = self.info.status == ClusterStatus::Live;
+        (is_live && (has_queues || self.catalog.locks.values().any(ages))).then(|| Self {
+            history: self.history.after_tick(&self.catalog, &self.tree, at),
+            ..self.successor(at)
+        })
+    }
+
+    /// The next state, with a new report about sessions, and whether its watches showed a new lock.
+    pub(crate) fn with_session_report(&self, report: Arc<SessionReport>, at: Timestamp) -> (Self, bool) {
+        let own_session = self.info.session;
+        let analysis = self.watch_analysis.with_report(&self.tree, &self.catalog, &report, own_session);
+        let confirmed = confirmed_candidates(&self.tree, &self.catalog, &report);
+        let next = if confirmed.is_empty() {
+            self.successor(at)
+        } else {
+            let update = self.catalog.with_watching_predecessors(&self.tree, &confirmed);
+            self.with_catalog(self.tree.clone(), update, &[], at, false)
+        };
+        let watch_analysis = Arc::new(analysis);
+        (Self { session_report: report, watch_analysis, ..next }, !confirmed.is_empty())
+    }
+
+    /// The next state, with other declared recipes. Examines only the directories that they match.
+    pub(crate) fn with_declarations(&self, declarations: Arc<Declarations>, at: Timestamp) -> Self {
+        let update = self.catalog.redeclared(&self.tree, declarations);
+        self.with_catalog(self.tree.clone(), update, &[], at, false)
+    }
+
+    fn with_catalog(
+        &self,
+        tree: Tree,
+        update: CatalogUpdate,
+        differences: &[Difference],
+        at: Timestamp,
+        is_complete: bool,
+    ) -> Self {
+        let (before, after) = ((&self.tree, &self.catalog), (&tree, &update));
+        let history = self.history.after_change(&Change { before, after, differences, at, is_complete });
+        Self { tree, catalog: update.catalog, history, ..self.successor(at) }
+    }
+
+    fn successor(&self, at: Timestamp) -> Self {
+        let id = RevisionId(self.id.0 + 1);
+        Self { id, at, info: ClusterInfo { revision: id, ..self.info.clone() }, ..self.clone() }
+    }
+
+    pub fn declarations(&self) -> &Arc<Declarations> {
+        &self.catalog.declarations
+    }
+
+    /// The directories that may be locks of an unknown program. The servers' watches show whether they are.
+    pub fn lock_candidates(&self) -> Vec<ZnodePath> {
+        lock_candidates(&self.tree, &self.catalog)
+    }
+
+    pub(crate) fn directory<'a>(&'a self, path: &'a ZnodePath) -> Option<Directory<'a>> {
+        self.catalog.directory(&self.tree, path)
+    }
+
+    /// The lock at a path, idle or not.
+    pub(crate) fn lock(&self, path: &ZnodePath) -> Option<&DetectedLock> {
+        self.catalog.locks.get(path).or_else(|| self.history.idle_locks.get(path)).map(Arc::as_ref)
+    }
+
+    /// All locks, the idle ones last.
+    pub(crate) fn locks(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
+        let locks = self.catalog.locks.iter().chain(&self.history.idle_locks);
+        locks.map(|(path, lock)| (path, lock.as_ref()))
+    }
+
+    /// The queue at a path, empty or not.
+    pub(crate) fn queue(&self, path: &ZnodePath) -> Option<&DetectedQueue> {
+        self.catalog.queues.get(path).or_else(|| self.history.idle_queues.get(path)).map(Arc::as_ref)
+    }
+
+    /// All queues, the empty ones last.
+    pub(crate) fn queues(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue)> {
+        let queues = self.catalog.queues.iter().chain(&self.history.idle_queues);
+        queues.map(|(path, queue)| (path, queue.as_ref()))
+    }
+
+    /// The lock in whose directory a znode is, or in the directory of one of its parts.
+    pub(crate) fn lock_around(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock)> {
+        let parent = path.parent()?;
+        let lock = |path: ZnodePath| Some((self.catalog.locks.get(&path)?.as_ref(), path));
+        let found = lock(parent.clone()).or_else(|| lock(outer_directory(&parent)?));
+        found.map(|(lock, path)| (path, lock))
+    }
+
+    /// The lock of which a znode may be a contender, by its path.
+    pub(crate) fn lock_of(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock)> {
+        // A znode that is a lock by itself is its own holder.
+        let own = self.catalog.locks.get(path).filter(|lock| matches!(lock.rule, HolderRule::Znode { .. }));
+        own.map(|lock| (path.clone(), lock.as_ref())).or_else(|| self.lock_around(path))
+    }
+
+    /// Whether a session owns an ephemeral znode.
+    pub fn owns_znodes(&self, session: SessionId) -> bool {
+        self.catalog.ephemerals.count(session) > 0
+    }
+
+    /// The returning item that has or had this znode.
+    pub(crate) fn returning_item(&self, path: &ZnodePath, czxid: Zxid) -> Option<&ReturningItem> {
+        let directory = path.parent()?;
+        let queue = if directory.name() == "entries" { directory.parent()? } else { directory };
+        let items = self.history.returning_items.get(&queue)?;
+        items.find(&(czxid, path.name().into()), self.thresholds.returns, self.at)
+    }
+
+    /// The Curator semaphores that grant no lease any more, each with a lease that is certainly pending.
+    pub(crate) fn wedged_semaphores(&self) -> impl Iterator<Item = (&ZnodePath, &StalledLease)> {
+        let is_old = |since: Timestamp| since.millis_until(self.at) / 1_000 >= self.thresholds.wedged;
+        self.history.stalled_leases.iter().filter(move |(_, stalled)| is_old(stalled.since))
+    }
+
+    /// The locks whose watches are known.
+    pub(crate) fn watched_locks(&self) -> impl Iterator<Item = WatchedLock<'_>> {
+        WatchedLock::all(&self.tree, &self.catalog, &self.session_report)
+    }
+
+    /// The readers of a lock that are blocked by a later writer, each with that writer (kazoo before 2.9).
+    pub(crate) fn stuck_readers(&self, lock: &WatchedLock<'_>) -> Vec<(Member, Member)> {
+        const MAX_REPORTED: usize = 3;
+        let stuck = self.watch_analysis.stuck_readers(lock.directory.path);
+        stuck.filter_map(|stuck| lock.current_members(stuck)).take(MAX_REPORTED).collect()
+    }
+}

@@ -1,0 +1,221 @@
+//! Builds a tree while it is read, directory by directory, with the znodes of a directory in any order.
+//!
+//! No paths are looked up. Znodes that are the same as in the previous tree are shared with it, so that comparing the two trees costs only
+//! what differs.
+
+use std::sync::Arc;
+
+use zooscope_protocol::ZnodePath;
+
+use super::{Below, Child, Name, Record, Tree, Znode};
+
+/// A tree that is being read.
+#[derive(Debug)]
+pub struct TreeBuilder {
+    /// The root of the previous tree.
+    previous: Child,
+    /// The open directories. The slots of closed ones are reused.
+    directories: Vec<Option<Directory>>,
+    free: Vec<u32>,
+    root: Option<Child>,
+    count: u64,
+}
+
+/// The place of a znode that has not been read yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TreeSlot {
+    /// `None` for the root.
+    directory: Option<OpenDirectory>,
+    at: u32,
+}
+
+/// A directory whose children have not all been read yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OpenDirectory(u32);
+
+#[derive(Debug)]
+struct Directory {
+    path: ZnodePath,
+    slot: TreeSlot,
+    record: Record,
+    previous: Option<Child>,
+    children: Vec<ChildSlot>,
+    /// The number of children that have not been read.
+    unread: usize,
+}
+
+#[derive(Debug)]
+struct ChildSlot {
+    name: Name,
+    previous: Option<Child>,
+    current: Option<Child>,
+}
+
+impl TreeBuilder {
+    pub fn new(previous: &Tree) -> Self {
+        let previous = Child(previous.root.clone());
+        Self { previous, directories: Vec::new(), free: Vec::new(), root: None, count: 0 }
+    }
+
+    pub fn root(&self) -> TreeSlot {
+        TreeSlot { directory: None, at: 0 }
+    }
+
+    /// The path of a slot. `None` once its directory is complete.
+    pub fn path(&self, slot: TreeSlot) -> Option<ZnodePath> {
+        let Some(OpenDirectory(directory)) = slot.directory else {
+            return Some(ZnodePath::root());
+        };
+        let directory = self.directories.get(directory as usize)?.as_ref()?;
+        directory.path.child(&directory.children.get(slot.at as usize)?.name).ok()
+    }
+
+    /// The number of znodes that were read.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Sets a znode without children, or whose children cannot be read.
+    pub fn leaf(&mut self, slot: TreeSlot, record: Record) {
+        self.count += 1;
+        let same = |known: &&Child| known.0.record == record && known.0.below.is_none();
+        let child = self.previous(slot).filter(same).cloned();
+        let child = child.unwrap_or_else(|| Child(Arc::new(Znode::leaf(record.truncated()))));
+        self.set_child(slot, Some(child));
+    }
+
+    /// The znode was deleted in the meantime.
+    pub fn missing(&mut self, slot: TreeSlot) {
+        self.set_child(slot, None);
+    }
+
+    /// Opens a znode with children. [`Self::list`] must follow.
+    pub fn open(&mut self, slot: TreeSlot, path: ZnodePath, record: Record) -> OpenDirectory {
+        self.count += 1;
+        let previous = self.previous(slot).cloned();
+        let directory =
+            Directory { path, slot, record: record.truncated(), previous, children: Vec::new(), unread: 0 };
+        match self.free.pop() {
+            Some(at) => {
+                self.directories[at as usize] = Some(directory);
+                OpenDirectory(at)
+            }
+            None => {
+                self.directories.push(Some(directory));
+                // A scan never has so many open directories.
+                OpenDirectory(u32::try_from(self.directories.len() - 1).unwrap_or(u32::MAX))
+            }
+        }
+    }
+
+    /// Sets the names of a directory's children. Returns their slots, which must all be filled. There are none below [`Tree::MAX_DEPTH`],
+    /// and invalid names are skipped.
+    pub fn list(
+        &mut self,
+        open: OpenDirectory,
+        mut names: Vec<String>,
+    ) -> impl Iterator<Item = TreeSlot> + use<> {
+        let mut count = 0;
+        if let Some(directory) = self.directory(open) {
+            if directory.path.depth() >= Tree::MAX_DEPTH {
+                names.clear();
+            }
+            names.retain(|name| ZnodePath::is_name(name));
+            names.sort_unstable();
+            names.dedup();
+            let mut known = directory.previous.as_ref().map(|known| known.0.child_map().iter().peekable());
+            let slots = names.iter().map(|name| {
+                while let Some(known) = &mut known
+                    && known.next_if(|(other, _)| ***other < **name).is_some()
+                {}
+                match known.as_mut().and_then(|known| known.next_if(|(other, _)| ***other == **name)) {
+                    Some((name, child)) => {
+                        ChildSlot { name: name.clone(), previous: Some(child.clone()), current: None }
+                    }
+                    None => ChildSlot { name: Name::from(name.as_str()), previous: None, current: None },
+                }
+            });
+            let slots: Vec<ChildSlot> = slots.collect();
+            count = u32::try_from(slots.len()).unwrap_or(u32::MAX);
+            directory.unread = count as usize;
+            directory.children = slots;
+            if count == 0 {
+                self.close(open);
+            }
+        }
+        (0..count).map(move |at| TreeSlot { directory: Some(open), at })
+    }
+
+    /// The tree without the directories that are still open.
+    pub fn finish(self) -> Tree {
+        match self.root {
+            Some(Child(root)) => Tree { root },
+            None => Tree::default(),
+        }
+    }
+
+    fn directory(&mut self, OpenDirectory(at): OpenDirectory) -> Option<&mut Directory> {
+        self.directories.get_mut(at as usize)?.as_mut()
+    }
+
+    /// The znode in the previous tree.
+    fn previous(&self, slot: TreeSlot) -> Option<&Child> {
+        let Some(OpenDirectory(directory)) = slot.directory else { return Some(&self.previous) };
+        self.directories.get(directory as usize)?.as_ref()?.children.get(slot.at as usize)?.previous.as_ref()
+    }
+
+    fn set_child(&mut self, slot: TreeSlot, child: Option<Child>) {
+        let Some(open) = slot.directory else {
+            self.root = child;
+            return;
+        };
+        let Some(directory) = self.directory(open) else { return };
+        if let Some(slot) = directory.children.get_mut(slot.at as usize) {
+            slot.current = child;
+            directory.unread = directory.unread.saturating_sub(1);
+        }
+        if directory.unread == 0 {
+            self.close(open);
+        }
+    }
+
+    fn close(&mut self, OpenDirectory(at): OpenDirectory) {
+        let Some(directory) = self.directories.get_mut(at as usize).and_then(Option::take) else { return };
+        self.free.push(at);
+        let slot = directory.slot;
+        let child = directory.complete();
+        self.set_child(slot, Some(child));
+    }
+}
+
+impl Directory {
+    fn complete(self) -> Child {
+        let previous = self.previous.as_ref().and_then(|Child(known)| Some((known, known.below.as_deref()?)));
+        let Some((previous, before)) = previous else {
+            let children = self.children.into_iter().filter_map(|slot| Some((slot.name, slot.current?)));
+            return Child(Arc::new(Znode::new(self.record, Below::of(children))));
+        };
+        let still_listed = self.children.iter().filter(|slot| slot.previous.is_some()).count();
+        let mut below = before.clone();
+        if still_listed != before.children.len() {
+            let mut listed = self.children.iter().map(|slot| &*slot.name).peekable();
+            let deleted = before.children.keys().filter(|name| {
+                while listed.next_if(|other| **other < ***name).is_some() {}
+                listed.next_if(|other| **other == ***name).is_none()
+            });
+            deleted.for_each(|name| below.remove(name));
+        }
+        let mut same = still_listed == before.children.len() && previous.record == self.record;
+        for ChildSlot { name, previous, current } in self.children {
+            if previous == current {
+                continue;
+            }
+            same = false;
+            match current {
+                Some(child) => below.insert(name, child),
+                None => below.remove(&name),
+            }
+        }
+        if same { Child(previous.clone()) } else { Child(Arc::new(Znode::new(self.record, below))) }
+    }
+}

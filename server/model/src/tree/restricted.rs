@@ -1,0 +1,85 @@
+//! The part of a tree that a user may see: without hidden znodes and everything below them, and without the data of masked znodes.
+
+use std::sync::Arc;
+
+use imbl::ordmap::DiffItem;
+
+use super::{Child, Name, Tree, Znode};
+
+/// The rules that apply to a znode and to the znodes below it.
+pub trait TreeRules: Sized {
+    /// The rules for a child; `None` if neither the child nor anything below it is hidden or masked.
+    fn of_child(&self, name: &str) -> Option<Self>;
+    /// Whether the znode is hidden, with everything below it.
+    fn is_hidden(&self) -> bool;
+    /// Whether the znode's data is hidden.
+    fn is_masked(&self) -> bool;
+    /// Whether znodes below this one may be hidden.
+    fn may_hide_below(&self) -> bool;
+}
+
+impl Tree {
+    /// Removes hidden znodes and masked data. The result shares all other subtrees with this tree.
+    ///
+    /// `earlier` is an earlier tree and its result for the same rules. With it, only the changes since then are visited.
+    pub fn restricted(&self, rules: &impl TreeRules, earlier: Option<(&Self, &Self)>) -> Self {
+        let root = |tree: &Self| Child(tree.root.clone());
+        let earlier = earlier.map(|(full, restricted)| (root(full), root(restricted)));
+        let earlier = earlier.as_ref().map(|(full, restricted)| (full, restricted));
+        restrict(&root(self), rules, earlier).map_or_else(Self::default, |Child(root)| Self { root })
+    }
+}
+
+fn restrict(full: &Child, rules: &impl TreeRules, earlier: Option<(&Child, &Child)>) -> Option<Child> {
+    if rules.is_hidden() {
+        return None;
+    }
+    if let Some((_, restricted)) = earlier.filter(|(before, _)| *before == full) {
+        return Some(restricted.clone());
+    }
+    let znode = &full.0;
+    if znode.below.is_none() && !rules.is_masked() {
+        return Some(full.clone());
+    }
+    // Start with the earlier result, or with all children if nothing below was restricted.
+    let base = earlier.filter(|(before, restricted)| before != restricted).map(|(_, restricted)| restricted);
+    let mut is_shared = base.is_none();
+    let Child(base) = base.unwrap_or(full);
+    let mut below = base.below.as_deref().cloned().unwrap_or_default();
+    let none = Znode::default();
+    let before = earlier.map_or(&none, |(before, _)| before.znode());
+    for change in before.child_map().diff(znode.child_map()) {
+        let (name, was, is): (&Name, Option<&Child>, Option<&Child>) = match change {
+            DiffItem::Add(name, is) => (name, None, Some(is)),
+            DiffItem::Update { old: (_, was), new: (name, is) } => (name, Some(was), Some(is)),
+            DiffItem::Remove(name, was) => (name, Some(was), None),
+        };
+        let visible = is.and_then(|is| match rules.of_child(name) {
+            Some(rules) => restrict(
+                is,
+                &rules,
+                was.zip(earlier.and_then(|(_, restricted)| restricted.0.child_map().get(name))),
+            ),
+            None => Some(is.clone()),
+        });
+        is_shared &= visible.as_ref() == is;
+        match visible {
+            _ if below.children.get(name) == visible.as_ref() => {}
+            Some(visible) => below.insert(name.clone(), visible),
+            None => below.remove(name),
+        }
+    }
+    if is_shared && !rules.is_masked() {
+        return Some(full.clone());
+    }
+    let mut record = znode.record.clone();
+    if rules.is_masked() {
+        (record.data, record.readable) = (Arc::default(), false);
+    }
+    if below.children.len() != znode.child_count() {
+        // These would reveal that there are other children.
+        record.stat.num_children = i32::try_from(below.children.len()).unwrap_or(i32::MAX);
+        (record.stat.cversion, record.stat.pzxid) = (record.stat.num_children, record.stat.czxid);
+    }
+    Some(Child(Arc::new(Znode::new(record, below))))
+}

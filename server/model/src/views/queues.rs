@@ -1,0 +1,110 @@
+//! The views of queues and their items.
+
+use imbl::ordmap::DiffItem;
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::{Item, Queue, ZnodePath};
+
+use super::ListPosition;
+use crate::queue_items::QueueItems;
+use crate::recipes::DetectedQueue;
+use crate::revision::Revision;
+use crate::saturating_u32;
+use crate::tree::{Name, Tree, Znode};
+
+/// How a queue was recognised, as a sentence. Empty if there is none at the path.
+pub fn queue_because(revision: &Revision, path: &ZnodePath) -> String {
+    revision.queue(path).map(|queue| queue.recipe.because()).unwrap_or_default()
+}
+
+pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
+    if let Some(sample) = revision.queue_samples.get(path) {
+        return Some(Queue::clone(sample));
+    }
+    let queue = revision.queue(path)?;
+    // These would reveal how many items are hidden, and when they came.
+    let has_hidden = revision.hidden_children(&queue.items) > 0;
+    let flow = revision.history.flows.get(path).filter(|_| !has_hidden);
+    Some(Queue {
+        path: path.clone(),
+        kind: queue.kind,
+        recipe: queue.recipe.libraries(),
+        confidence: queue.recipe.confidence,
+        depth: visible_depth(revision, queue),
+        in_flight: queue.taken_items.in_flight.filter(|_| !has_hidden),
+        oldest: queue.oldest.filter(|_| !has_hidden),
+        in_rate: flow.and_then(|flow| flow.in_rate),
+        out_rate: flow.and_then(|flow| flow.out_rate),
+        consumers: queue.taken_items.consumers.filter(|_| !has_hidden),
+        hands_off: queue.recipe.hands_off.map(str::to_owned),
+        trend: flow.map(|flow| flow.trend.clone()).unwrap_or_default(),
+        findings: revision.findings().at(path),
+    })
+}
+
+/// The number of items in all queues.
+pub(super) fn item_count(revision: &Revision) -> u64 {
+    let depths = revision.catalog.queues.values().map(|queue| visible_depth(revision, queue));
+    depths.chain(revision.queue_samples.values().map(|queue| queue.depth)).map(u64::from).sum()
+}
+
+/// The number of items without the hidden ones.
+fn visible_depth(revision: &Revision, queue: &DetectedQueue) -> u32 {
+    if revision.hidden_children(&queue.items) == 0 {
+        return queue.depth;
+    }
+    let directory = |tree: &Tree| tree.get(&queue.items).map(|znode| znode.child_map().clone());
+    let all = directory(&revision.full().tree).unwrap_or_default();
+    let visible = directory(&revision.tree).unwrap_or_default();
+    let index = revision.catalog.member_indexes.get(&queue.items);
+    let is_item = |name: &Name, znode: &Znode| {
+        let classified = index.and_then(|index| index.classify(name, znode));
+        classified.is_some_and(|child| child.kind == queue.item_kind)
+    };
+    let changes = all.diff(&visible);
+    let hidden = changes
+        .filter(|change| matches!(change, DiffItem::Remove(name, child) if is_item(name, child.znode())));
+    queue.depth.saturating_sub(saturating_u32(hidden.count()))
+}
+
+pub fn queue_paths(revision: &Revision, query: &str, sort: QueueSort) -> Vec<ZnodePath> {
+    queue_positions(revision, query, sort).into_iter().map(|(_, path)| path).collect()
+}
+
+/// The sorted positions of the queues whose path contains the query, ignoring case.
+pub fn queue_positions(revision: &Revision, query: &str, sort: QueueSort) -> Vec<ListPosition> {
+    let query = query.to_lowercase();
+    let paths = revision.queues().map(|(path, _)| path).chain(revision.queue_samples.keys());
+    let matching = paths.filter(|path| query.is_empty() || path.as_str().to_lowercase().contains(&query));
+    let position = |path: &ZnodePath| Some((queue(revision, path)?.sort_key(sort), path.clone()));
+    let mut positions: Vec<ListPosition> = matching.filter_map(position).collect();
+    positions.sort_unstable();
+    positions
+}
+
+/// A range of a queue's items, in the order in which consumers take them.
+pub fn items(revision: &Revision, path: &ZnodePath, start: usize, limit: usize) -> Option<Vec<Item>> {
+    queue_items(revision, path, |items| items.window(start, limit))
+}
+
+/// The items after the one with the name `after`, or the first ones.
+pub fn items_after(
+    revision: &Revision,
+    path: &ZnodePath,
+    after: Option<&str>,
+    limit: usize,
+) -> Option<Vec<Item>> {
+    queue_items(revision, path, |items| items.after(after, limit))
+}
+
+/// `None` if there is no queue at the path.
+fn queue_items(
+    revision: &Revision,
+    path: &ZnodePath,
+    select: impl FnOnce(&QueueItems<'_>) -> Vec<Item>,
+) -> Option<Vec<Item>> {
+    let queue = revision.queue(path)?;
+    let full = revision.full();
+    let items = QueueItems::of(&full.tree, &full.catalog.member_indexes, queue);
+    let visible = items.and_then(|items| items.visible_in(&revision.tree));
+    Some(visible.map(|items| select(&items)).unwrap_or_default())
+}

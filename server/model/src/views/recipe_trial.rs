@@ -1,0 +1,83 @@
+//! Shows what a declared recipe would recognise before it is saved.
+
+use std::sync::Arc;
+
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::recipe::{RecipeTrial, TrialMatch};
+
+use super::znodes::recipe;
+use crate::members::{Declarations, Declared, DeclaredError, Directory, MemberIndex, MemberIndexes, Members};
+use crate::recipes::{Detected, detect};
+use crate::revision::Revision;
+use crate::saturating_u32;
+
+/// Tries a declaration on its own. Visits only subtrees that its path can match. `toml` is the declaration as it is written in the
+/// configuration.
+pub fn trial(revision: &Revision, declared: Declared, toml: String) -> Result<RecipeTrial, DeclaredError> {
+    const MAX_MATCHES: usize = 10;
+    let declarations = Declarations::default().with(declared)?;
+    let mut trial = RecipeTrial { toml, ..RecipeTrial::default() };
+    for path in declarations.directories(&revision.tree) {
+        let (Some(znode), Some(declared)) = (revision.tree.get(&path), declarations.of(&path)) else {
+            continue;
+        };
+        // An ephemeral znode cannot have children.
+        if znode.child_count() == 0 && znode.stat().owner().is_some() {
+            continue;
+        }
+        trial.paths += 1;
+        let hands_off = hands_off(revision.full(), &path);
+        trial.protected += u32::from(hands_off.is_some());
+        if trial.matches.len() == MAX_MATCHES {
+            let mut children = znode.child_map().iter();
+            let is_recognised = znode.child_count() == 0
+                || children.any(|(name, child)| declared.classify(name, child.znode()).is_some());
+            trial.recognised += u32::from(is_recognised);
+            continue;
+        }
+        let found = TrialMatch {
+            hands_off: hands_off.map(str::to_owned),
+            ..match_directory(revision, declared, &path)
+        };
+        trial.recognised += u32::from(found.members > 0 || found.others == 0);
+        trial.matches.push(found);
+    }
+    Ok(trial)
+}
+
+/// Why the console never acts on the lock or queue that is recognised here without the declaration.
+fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
+    let znode = revision.tree.get(path)?;
+    let mut indexes = revision.catalog.member_indexes.clone();
+    if indexes.get(path).is_some_and(|index| index.declared.is_some()) {
+        indexes = match MemberIndex::of(znode, None) {
+            Some(index) => indexes.update(path.clone(), index),
+            None => indexes.without(path),
+        };
+    }
+    match detect(&Directory::at(&revision.tree, &indexes, path)?)? {
+        Detected::Lock(lock) => lock.recipe.hands_off,
+        Detected::Queue(queue) => queue.recipe.hands_off,
+    }
+}
+
+fn match_directory(revision: &Revision, declared: &Arc<Declared>, path: &ZnodePath) -> TrialMatch {
+    const MAX_HOLDERS: usize = 3;
+    let tree = &revision.tree;
+    let mut found = TrialMatch { path: path.clone(), today: recipe(revision, path), ..TrialMatch::default() };
+    let index = tree.get(path).and_then(|znode| MemberIndex::of(znode, Some(declared)));
+    let indexes: MemberIndexes = index.into_iter().map(|index| (path.clone(), index)).collect();
+    let Some(directory) = Directory::at(tree, &indexes, path) else { return found };
+    let members = directory.members(declared.member_kind()).map_or(0, Members::len);
+    found.members = saturating_u32(members);
+    found.others = saturating_u32(directory.znode.child_count().saturating_sub(members));
+    match detect(&directory) {
+        Some(Detected::Lock(lock)) if lock.recipe.declared.is_some() => {
+            found.waiting = lock.counts.blocked;
+            found.holders = lock.rule.holders(&directory, MAX_HOLDERS);
+        }
+        Some(Detected::Queue(queue)) if queue.recipe.declared.is_some() => found.waiting = queue.depth,
+        _ => {}
+    }
+    found
+}

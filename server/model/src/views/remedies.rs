@@ -1,0 +1,99 @@
+//! The remedies for a lock, the gentlest first. A remedy is offered if its action can be planned.
+
+use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
+use zooscope_protocol::{Action, Member, Plan, PlanMessage, Refusal, RefusalCode, Target, ZnodePath};
+
+use crate::plan::{cures, plan};
+use crate::revision::Revision;
+
+/// The remedies for the first holders of a lock, sorted by path, and the cures for the lock itself.
+pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, Vec<Remedy>) {
+    const MAX_HOLDERS: usize = 20;
+    let Some((lock, directory)) = revision.lock(path).zip(revision.full_directory(path)) else {
+        return (Vec::new(), Vec::new());
+    };
+    let holders = revision.visible_members(lock.rule.holders(&directory, MAX_HOLDERS));
+    let mut remedies: Vec<HolderRemedies> =
+        holders.iter().map(|holder| holder_remedies(revision, holder)).collect();
+    remedies.sort_by(|a, b| a.path.cmp(&b.path));
+    let cures = cures(revision.full(), path).into_iter();
+    let cures =
+        cures.map(|(target, why)| remedy(revision, RemedyKind::Cure, (target, Action::Cure), |_| why));
+    (remedies, cures.collect())
+}
+
+fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
+    let target = Target::from(holder);
+    let remedies = vec![
+        remedy(revision, RemedyKind::Revoke, (target.clone(), Action::Revoke), |plan| {
+            join_sentences(plan.effects.iter().take(1).chain(&plan.warnings))
+        }),
+        stop_client(revision, holder),
+        remedy(revision, RemedyKind::Release, (target, Action::Release), |plan| {
+            join_sentences(plan.warnings.iter().take(1))
+        }),
+    ];
+    HolderRemedies { path: holder.path.clone(), remedies }
+}
+
+fn remedy(
+    revision: &Revision,
+    kind: RemedyKind,
+    (target, action): (Target, fn(Target) -> Action),
+    why: impl FnOnce(&Plan) -> String,
+) -> Remedy {
+    match plan(revision.full(), "", &action(target.clone())) {
+        Ok(plan) => Remedy::offered(kind, why(&plan), Some(target)),
+        Err(Refusal { code, detail }) => Remedy::refused(kind, detail, code),
+    }
+}
+
+fn join_sentences<'a>(messages: impl Iterator<Item = &'a PlanMessage>) -> String {
+    let sentences: Vec<&str> = messages.map(|message| message.sentence.as_str()).collect();
+    sentences.join(" ")
+}
+
+/// Where the client runs, and what ends with its session.
+fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
+    let Some(session) = holder.session else {
+        return Remedy::refused(
+            RemedyKind::Stop,
+            "the znode is persistent, so it remains when its client ends. Its data may show who created it",
+            RefusalCode::NotAllowed,
+        );
+    };
+    let info = revision.session_report.clients.get(&session);
+    let client = info.and_then(|info| info.client.clone());
+    let server = info.and_then(|info| info.server.clone());
+    let is_disconnected = info.is_some_and(|info| info.connected == Some(false));
+    let expires = info.and_then(|info| info.expires).filter(|_| is_disconnected);
+    let timeout = info.and_then(|info| info.timeout_ms).map_or_else(
+        || "its timeout".to_owned(),
+        |ms| format!("its timeout of {} s", f64::from(ms) / 1_000.0),
+    );
+    let ephemerals = revision.ephemeral_count(session);
+    let others = match ephemerals.saturating_sub(1) {
+        0 => String::new(),
+        1 => " 1 other ephemeral znode is deleted with the session.".to_owned(),
+        others => format!(" {others} other ephemeral znodes are deleted with the session."),
+    };
+    let why = if is_disconnected {
+        let end = match expires {
+            Some(_) => "expires by itself and the next client gets the lock".to_owned(),
+            None => format!("expires within {timeout} and the next client gets the lock"),
+        };
+        format!(
+            "Session {session} has no connection to any server. Unless its client reconnects, it {end}. Waiting may be enough.{others}"
+        )
+    } else {
+        let address = match &client {
+            Some(client) => format!("The client of session {session} connects from {client}."),
+            None => format!("No server reports the address of the client of session {session}."),
+        };
+        format!(
+            "{address} The lock is only certain to be free after the process has ended: at once if it exits normally, within {timeout} if it is \
+             killed.{others}"
+        )
+    };
+    Remedy { client, server, expires, ephemerals, ..Remedy::offered(RemedyKind::Stop, why, None) }
+}

@@ -1,0 +1,44 @@
+//! Numbers about all locks and queues, for monitoring.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::{LockKind, Timestamp};
+
+use super::queues::item_count;
+use crate::findings::contended_locks;
+use crate::revision::Revision;
+use crate::saturating_u32;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Statistics {
+    /// The number of locks of each kind that are `contended`, `held` or `free`.
+    pub locks: BTreeMap<(LockKind, &'static str), u32>,
+    /// The number of contenders that wait for a lock, without the candidates of elections.
+    pub waiters: u32,
+    /// When the first of them queued.
+    pub waiting_since: Option<Timestamp>,
+    pub queues: u32,
+    pub items: u64,
+}
+
+pub fn statistics(revision: &Revision) -> Statistics {
+    let mut locks = BTreeMap::new();
+    for (_, lock) in revision.locks() {
+        let state = if lock.counts.blocked > 0 {
+            "contended"
+        } else if lock.counts.held_by > 0 {
+            "held"
+        } else {
+            "free"
+        };
+        *locks.entry((lock.kind, state)).or_default() += 1;
+    }
+    let contended = || contended_locks(revision).map(|(_, lock)| lock.counts);
+    Statistics {
+        locks,
+        waiters: contended().map(|counts| counts.blocked).fold(0, u32::saturating_add),
+        waiting_since: contended().filter_map(|counts| counts.waiting_since).min(),
+        queues: saturating_u32(revision.queues().count()),
+        items: item_count(revision),
+    }
+}

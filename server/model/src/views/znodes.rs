@@ -1,0 +1,179 @@
+//! The views of one znode and of a range of its children.
+
+use zooscope_protocol::view::ChildList;
+use zooscope_protocol::znode::{ChildSort, PartOf};
+use zooscope_protocol::{Bytes, Child, ChildRange, Node, RecipeNames, ZnodePath};
+
+use crate::recipes::{DetectedRecipe, outer_directory};
+use crate::revision::Revision;
+use crate::saturating_u32;
+use crate::tree::Znode;
+
+/// A znode from the mirror: its data may be truncated, and its ACL is not known.
+pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
+    let znode = revision.tree.get(path)?;
+    let data = znode.data();
+    // Masked data is not truncated.
+    let mirrored_length = revision.full().tree.get(path).map_or(0, |znode| znode.data().len());
+    let recipe = recipe(revision, path);
+    let own = recipe.clone().map(|recipe| PartOf {
+        path: path.clone(),
+        queue: revision.queue(path).is_some(),
+        recipe,
+    });
+    Some(Node {
+        path: path.clone(),
+        stat: *znode.stat(),
+        data: Bytes(data.to_vec()),
+        truncated: usize::try_from(znode.stat().data_length).is_ok_and(|length| length > mirrored_length),
+        acl: None,
+        readable: znode.readable(),
+        recipe,
+        part_of: own.or_else(|| part_of(revision, path)),
+    })
+}
+
+/// The lock or queue in whose directory a znode is, or in the directory of one of its parts.
+pub fn part_of(revision: &Revision, path: &ZnodePath) -> Option<PartOf> {
+    let parent = path.parent()?;
+    let outer = outer_directory(&parent);
+    [Some(parent), outer].into_iter().flatten().find_map(|path| {
+        let recipe = recipe(revision, &path)?;
+        Some(PartOf { queue: revision.queue(&path).is_some(), path, recipe })
+    })
+}
+
+pub(super) fn recipe(revision: &Revision, path: &ZnodePath) -> Option<RecipeNames> {
+    let lock = revision.lock(path).map(|lock| &lock.recipe);
+    lock.or_else(|| Some(&revision.queue(path)?.recipe)).map(DetectedRecipe::libraries)
+}
+
+pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
+    let Some(znode) = revision.tree.get(&range.path) else {
+        return ChildList { readable: true, sort: range.sort, ..ChildList::default() };
+    };
+    let (total, sort) = count_children(znode, range);
+    let limit = range.limit as usize;
+    // By name, the next child takes the place of a missing one.
+    let is_at = |name: &str, around: &str| name == around || (sort == ChildSort::Name && name > around);
+    let position = |around| sorted(znode, range, sort).position(|(name, _)| is_at(name, around));
+    let start = range.around.as_deref().and_then(position);
+    let start = start.map_or(range.start as usize, |position| position.saturating_sub(limit / 2));
+    let rows = sorted(znode, range, sort).skip(start).take(limit);
+    ChildList {
+        stat: Some(*znode.stat()),
+        readable: is_readable(revision, &range.path, znode),
+        descendants: znode.descendants(),
+        subtree_bytes: znode.subtree_bytes(),
+        total: saturating_u32(total),
+        sort,
+        start: saturating_u32(start),
+        rows: rows.map(|(name, child)| child_row(revision, range, name, child)).collect(),
+    }
+}
+
+/// Some of the children that match a query.
+#[derive(Debug)]
+pub struct ChildPage {
+    /// The number of all that match.
+    pub total: u64,
+    /// Their order, which may differ from the requested one.
+    pub sort: ChildSort,
+    pub rows: Vec<Child>,
+    /// The cursor of the next page.
+    pub next: Option<String>,
+}
+
+/// The children that follow a cursor, instead of `range.start`. `None` if the parent does not exist.
+///
+/// A cursor is the name of the last child before, with its sort key in front, as `-3/name`, so that the next page is right even if that
+/// child is gone. The key is left out in lists that are sorted by name.
+pub fn children_after(revision: &Revision, range: &ChildRange, after: Option<&str>) -> Option<ChildPage> {
+    let znode = revision.tree.get(&range.path)?;
+    let (total, sort) = count_children(znode, range);
+    let limit = range.limit as usize;
+    let last = after.map(|cursor| {
+        let (key, name) = cursor.split_once('/').unwrap_or(("", cursor));
+        let known = || znode.child(name).map_or(0, |child| sort_key(sort, name, child));
+        (key.parse().unwrap_or_else(|_| known()), name)
+    });
+    let mut found: Vec<_> = match (sort, last) {
+        (ChildSort::Name, Some((_, name))) => {
+            znode.children_after(name).filter(matches(&range.query)).take(limit + 1).collect()
+        }
+        _ => sorted(znode, range, sort)
+            .skip_while(|(name, child)| Some((sort_key(sort, name, child), *name)) <= last)
+            .take(limit + 1)
+            .collect(),
+    };
+    let has_more = found.len() > limit;
+    found.truncate(limit);
+    let next = found.last().filter(|_| has_more).map(|(name, child)| match sort {
+        ChildSort::Name => (*name).to_owned(),
+        _ => format!("{}/{name}", sort_key(sort, name, child)),
+    });
+    let rows = found.into_iter().map(|(name, child)| child_row(revision, range, name, child)).collect();
+    Some(ChildPage { total: total as u64, sort, rows, next })
+}
+
+/// The number of children that match, and their order.
+fn count_children(znode: &Znode, range: &ChildRange) -> (usize, ChildSort) {
+    let total = match range.query.as_str() {
+        "" => znode.child_count(),
+        query => znode.children().filter(matches(query)).count(),
+    };
+    (total, if total > ChildSort::MAX_CHILDREN as usize { ChildSort::Name } else { range.sort })
+}
+
+fn sorted<'a>(
+    znode: &'a Znode,
+    range: &ChildRange,
+    sort: ChildSort,
+) -> Box<dyn Iterator<Item = (&'a str, &'a Znode)> + 'a> {
+    let matching = znode.children().filter(matches(&range.query));
+    if sort == ChildSort::Name {
+        return Box::new(matching);
+    }
+    let mut children: Vec<_> = matching.collect();
+    // Stable, so that children with equal keys stay sorted by name.
+    children.sort_by_cached_key(|(name, child)| sort_key(sort, name, child));
+    Box::new(children.into_iter())
+}
+
+fn sort_key(sort: ChildSort, name: &str, znode: &Znode) -> i64 {
+    let stat = znode.stat();
+    sort.key(name, stat.ctime, stat.mtime, znode.subtree_bytes(), znode.descendants())
+}
+
+fn matches(query: &str) -> impl Fn(&(&str, &Znode)) -> bool + use<> {
+    let query = query.to_lowercase();
+    move |(name, _)| query.is_empty() || name.to_lowercase().contains(&query)
+}
+
+/// Whether the console may read a znode, whether or not its data is masked.
+fn is_readable(revision: &Revision, path: &ZnodePath, znode: &Znode) -> bool {
+    znode.readable() || revision.full().tree.get(path).is_none_or(Znode::readable)
+}
+
+fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode) -> Child {
+    let stat = znode.stat();
+    let may_be_directory = znode.child_count() > 0 || stat.owner().is_none();
+    let path = range.path.child(name).ok();
+    let readable = path.as_ref().is_none_or(|path| is_readable(revision, path, znode));
+    let path = path.filter(|_| may_be_directory);
+    Child {
+        name: name.to_owned(),
+        created: stat.ctime,
+        modified: stat.mtime,
+        session: stat.owner(),
+        czxid: stat.czxid,
+        version: stat.version,
+        data_length: stat.data_length,
+        num_children: stat.num_children,
+        descendants: znode.descendants(),
+        subtree_bytes: znode.subtree_bytes(),
+        value: range.values.then(|| Bytes(znode.data().iter().take(Child::VALUE_BYTES).copied().collect())),
+        readable,
+        recipe: path.and_then(|path| recipe(revision, &path)),
+    }
+}

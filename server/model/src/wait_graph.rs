@@ -1,0 +1,152 @@
+//! Who waits for whom: how many contenders each lock and session blocks, and which sessions wait for each other.
+//!
+//! A session that waits for a lock waits for its holders: until all of them release it (a mutex, a writer behind readers), or any of them (a
+//! semaphore). The nodes are sessions and not contenders, because one thread of a process may hold what another one needs. A session that waits
+//! for itself is no deadlock, because it may have several threads.
+//!
+//! The time is nearly linear in the number of waiters.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use zooscope_protocol::view::{Deadlock, WaitEdge, WaitGraph, WaitNode};
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
+
+use crate::saturating_u32;
+use crate::state::ClusterState;
+
+mod blocked;
+mod deadlock;
+mod input;
+
+use deadlock::TrackedDeadlock;
+use input::{DeadlockLink, WaitInput};
+
+/// Since when each deadlock exists.
+pub(crate) type KnownDeadlocks = BTreeMap<Vec<DeadlockLink>, Timestamp>;
+
+#[derive(Debug, Default)]
+pub(crate) struct WaitAnalysis {
+    input: WaitInput,
+    blocked_by_lock: BTreeMap<ZnodePath, u32>,
+    /// By the index of the session.
+    blocked_by_session: Vec<u32>,
+    deadlocks: Vec<TrackedDeadlock>,
+}
+
+impl WaitAnalysis {
+    /// `known` has the deadlocks of the earlier revisions.
+    pub(crate) fn of(state: &ClusterState, known: &KnownDeadlocks) -> Self {
+        let input = WaitInput::of(state);
+        let (by_lock, blocked_by_session) = blocked::count_blocked(&input);
+        let blocked_by_lock = input.locks.iter().map(|lock| lock.path.clone()).zip(by_lock).collect();
+        let deadlocks = deadlock::find(state, &input, known);
+        Self { input, blocked_by_lock, blocked_by_session, deadlocks }
+    }
+
+    /// The number of contenders that wait for a lock, directly or through other locks.
+    pub(crate) fn blocked_by_lock(&self, path: &ZnodePath) -> u32 {
+        self.blocked_by_lock.get(path).copied().unwrap_or(0)
+    }
+
+    /// The number of contenders that wait for a session, directly or through other sessions.
+    pub(crate) fn blocked_by_session(&self, session: SessionId) -> u32 {
+        self.input.session_index(session).map_or(0, |index| self.blocked_by_session[index])
+    }
+
+    /// The sessions that wait for a lock, the next holder first. A persistent znode has none.
+    pub(crate) fn sessions_waiting_for(&self, path: &ZnodePath) -> impl Iterator<Item = Option<SessionId>> {
+        // The locks are sorted by path.
+        let lock = self.input.locks.binary_search_by(|lock| lock.path.cmp(path)).ok();
+        let waiters = lock.into_iter().flat_map(move |index| &self.input.locks[index].waiters);
+        waiters.map(move |waiter| waiter.session.map(|index| self.input.sessions[index].id))
+    }
+
+    /// The first locks for which a session waits.
+    pub(crate) fn locks_awaited_by(&self, session: SessionId) -> Vec<ZnodePath> {
+        let Some(index) = self.input.session_index(session) else { return Vec::new() };
+        self.lock_paths(self.input.sessions[index].waits.iter().map(|(lock, _)| *lock))
+    }
+
+    pub(crate) fn deadlocks(&self) -> impl Iterator<Item = &Deadlock> {
+        self.deadlocks.iter().map(|tracked| &tracked.deadlock)
+    }
+
+    pub(crate) fn known_deadlocks(&self) -> KnownDeadlocks {
+        self.deadlocks.iter().map(|tracked| (tracked.links.clone(), tracked.since)).collect()
+    }
+
+    /// The sessions that block the most, those in deadlocks first, and the edges between them.
+    pub(crate) fn graph(&self, state: &ClusterState) -> WaitGraph {
+        const MAX_EDGES: usize = 4 * WaitGraph::MAX_SESSIONS;
+        let input = &self.input;
+        let deadlocked = self.deadlocks.iter().flat_map(|tracked| tracked.sessions.iter().copied());
+        let deadlocked: BTreeSet<usize> = deadlocked.collect();
+        let waits = |index: usize| !input.sessions[index].waits.is_empty();
+        let mut order: Vec<usize> = (0..input.sessions.len()).collect();
+        order.sort_by_key(|index| {
+            let blocked = Reverse(self.blocked_by_session[*index]);
+            (!deadlocked.contains(index), blocked, waits(*index), input.sessions[*index].id)
+        });
+        let left_out = saturating_u32(order.len().saturating_sub(WaitGraph::MAX_SESSIONS));
+        order.truncate(WaitGraph::MAX_SESSIONS);
+        let sessions = order.iter().map(|index| {
+            let (session, blocked) = (&input.sessions[*index], self.blocked_by_session[*index]);
+            WaitNode {
+                session: session.id,
+                identity: session.identity.clone(),
+                client: state.session_report.client_address(session.id).map(str::to_owned),
+                holds: self.lock_paths(session.holds.iter().copied()),
+                waits: self.lock_paths(session.waits.iter().map(|(lock, _)| *lock)),
+                behind: blocked,
+                root: !waits(*index) && blocked > 0,
+                deadlocked: deadlocked.contains(index),
+            }
+        });
+        let shown: BTreeSet<usize> = order.iter().copied().collect();
+        let mut edges = Vec::new();
+        let mut known = BTreeSet::new();
+        for index in &order {
+            for (lock_index, waiter) in &input.sessions[*index].waits {
+                let lock = &input.locks[*lock_index];
+                for (blocker, held) in self.blockers(*lock_index, *waiter) {
+                    let is_shown = shown.contains(&blocker) && blocker != *index && edges.len() < MAX_EDGES;
+                    if !is_shown || !known.insert((*index, blocker, *lock_index)) {
+                        continue;
+                    }
+                    edges.push(WaitEdge {
+                        waiter: input.sessions[*index].id,
+                        blocker: input.sessions[blocker].id,
+                        lock: lock.path.clone(),
+                        since: lock.waiters[*waiter].since,
+                        held,
+                        any: lock.any_holder && held,
+                    });
+                }
+            }
+        }
+        let deadlocks = self.deadlocks().cloned().collect();
+        WaitGraph { sessions: sessions.collect(), edges, deadlocks, left_out }
+    }
+
+    /// The sessions for which a waiter waits directly, and whether they hold the lock. A writer may wait for a thousand readers, so only the
+    /// first ones.
+    fn blockers(&self, lock: usize, waiter: usize) -> Vec<(usize, bool)> {
+        const MAX_HOLDERS: usize = 16;
+        let lock = &self.input.locks[lock];
+        match lock.waiters[waiter].waits_for {
+            Some(other) => lock.waiters[other].session.map(|session| (session, false)).into_iter().collect(),
+            None => {
+                let holders = lock.holders.iter().filter_map(|holder| holder.session).take(MAX_HOLDERS);
+                holders.map(|session| (session, true)).collect()
+            }
+        }
+    }
+
+    fn lock_paths(&self, locks: impl Iterator<Item = usize>) -> Vec<ZnodePath> {
+        const MAX_LOCKS: usize = 100;
+        let mut known = BTreeSet::new();
+        let locks = locks.filter(|lock| known.insert(*lock)).take(MAX_LOCKS);
+        locks.map(|lock| self.input.locks[lock].path.clone()).collect()
+    }
+}

@@ -1,0 +1,147 @@
+//! How many contenders each lock and each session blocks, directly or through others.
+//!
+//! The edges of the graph lead from a session to the locks that it holds and to the waiters right behind its own, from a lock to the waiters that
+//! wait for its holders, and from a waiter to its session. A node blocks the waiters that can be reached from it. Most of the graph is a forest,
+//! where sums suffice; only nodes that can be reached in several ways need a search.
+
+use petgraph::algo::kosaraju_scc;
+use petgraph::graph::{DiGraph, NodeIndex};
+
+use super::input::WaitInput;
+use crate::saturating_u32;
+
+/// The total number of search steps. After that, waiters that are reached in several ways are counted several times.
+const MAX_STEPS: usize = 2_000_000;
+
+type Graph = DiGraph<(), (), usize>;
+
+/// The numbers for each lock and for each session of the input.
+pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
+    let (sessions, locks) = (input.sessions.len(), input.locks.len());
+    // The nodes are the sessions, the locks, the waiters of the first lock, those of the second lock, and so on.
+    let mut first_waiters = Vec::with_capacity(locks);
+    let mut nodes = sessions + locks;
+    for lock in &input.locks {
+        first_waiters.push(nodes);
+        nodes += lock.waiters.len();
+    }
+    let reachable = Reachable::of(&graph(input, &first_waiters, nodes), sessions + locks);
+    // In a cycle a session can reach its own waiters, but it does not block itself.
+    let own = |session: usize| {
+        let waiters = input.sessions[session].waits.iter().map(|(lock, index)| first_waiters[*lock] + index);
+        let component = reachable.component[session];
+        waiters.filter(|waiter| reachable.component[*waiter] == component).count()
+    };
+    let by_session = (0..sessions)
+        .map(|session| saturating_u32(reachable.waiters_behind(session).saturating_sub(own(session))));
+    let by_lock = input.locks.iter().enumerate().map(|(index, lock)| {
+        saturating_u32(reachable.waiters_behind(sessions + index).max(lock.waiters.len()))
+    });
+    (by_lock.collect(), by_session.collect())
+}
+
+fn graph(input: &WaitInput, first_waiters: &[usize], nodes: usize) -> Graph {
+    let sessions = input.sessions.len();
+    let mut graph = Graph::with_capacity(nodes, 2 * nodes);
+    for _ in 0..nodes {
+        graph.add_node(());
+    }
+    let mut add_edge = |from: usize, to: usize| {
+        graph.add_edge(NodeIndex::new(from), NodeIndex::new(to), ());
+    };
+    for ((index, lock), first) in input.locks.iter().enumerate().zip(first_waiters) {
+        for session in lock.holders.iter().filter_map(|holder| holder.session) {
+            add_edge(session, sessions + index);
+        }
+        for (waiter_index, waiter) in lock.waiters.iter().enumerate() {
+            let from = match waiter.waits_for {
+                None => sessions + index,
+                Some(other) => lock.waiters[other].session.unwrap_or(first + other),
+            };
+            add_edge(from, first + waiter_index);
+            if let Some(session) = waiter.session {
+                add_edge(first + waiter_index, session);
+            }
+        }
+    }
+    graph
+}
+
+/// The number of waiters that can be reached from each node.
+struct Reachable {
+    /// The strongly connected component of each node.
+    component: Vec<usize>,
+    /// The number for each component, including its own waiters.
+    waiters: Vec<usize>,
+}
+
+impl Reachable {
+    /// The nodes from `first_waiter` on are waiters.
+    fn of(graph: &Graph, first_waiter: usize) -> Self {
+        // A component comes after those that can be reached from it.
+        let components = kosaraju_scc(graph);
+        let mut component = vec![0; graph.node_count()];
+        let mut own_waiters = vec![0; components.len()];
+        for (index, nodes) in components.iter().enumerate() {
+            for node in nodes {
+                component[node.index()] = index;
+                own_waiters[index] += usize::from(node.index() >= first_waiter);
+            }
+        }
+        let mut successors: Vec<Vec<usize>> = vec![Vec::new(); components.len()];
+        let mut predecessor_counts = vec![0_usize; components.len()];
+        for (index, nodes) in components.iter().enumerate() {
+            let neighbors = nodes.iter().flat_map(|node| graph.neighbors(*node));
+            let others = neighbors.map(|node| component[node.index()]).filter(|other| *other != index);
+            let mut others: Vec<usize> = others.collect();
+            others.sort_unstable();
+            others.dedup();
+            others.iter().for_each(|other| predecessor_counts[*other] += 1);
+            successors[index] = others;
+        }
+        let total: usize = own_waiters.iter().sum();
+        let mut waiters: Vec<usize> = Vec::with_capacity(components.len());
+        let mut is_tree: Vec<bool> = Vec::with_capacity(components.len());
+        let mut search = Search { steps_left: MAX_STEPS, visited_from: vec![usize::MAX; components.len()] };
+        for index in 0..components.len() {
+            is_tree.push(
+                successors[index].iter().all(|other| predecessor_counts[*other] == 1 && is_tree[*other]),
+            );
+            let found = if is_tree[index] { None } else { search.count(index, &successors, &own_waiters) };
+            let sum =
+                successors[index].iter().map(|other| waiters[*other]).sum::<usize>() + own_waiters[index];
+            waiters.push(found.unwrap_or_else(|| sum.min(total)));
+        }
+        Self { component, waiters }
+    }
+
+    fn waiters_behind(&self, node: usize) -> usize {
+        self.waiters[self.component[node]]
+    }
+}
+
+struct Search {
+    steps_left: usize,
+    /// The start of the last search that visited each component.
+    visited_from: Vec<usize>,
+}
+
+impl Search {
+    /// The sum of the waiters of all components that can be reached. `None` once no steps are left.
+    fn count(&mut self, start: usize, successors: &[Vec<usize>], waiters: &[usize]) -> Option<usize> {
+        let mut open = vec![start];
+        let mut sum = 0;
+        self.visited_from[start] = start;
+        while let Some(index) = open.pop() {
+            sum += waiters[index];
+            self.steps_left = self.steps_left.checked_sub(1 + successors[index].len())?;
+            for other in &successors[index] {
+                if self.visited_from[*other] != start {
+                    self.visited_from[*other] = start;
+                    open.push(*other);
+                }
+            }
+        }
+        Some(sum)
+    }
+}

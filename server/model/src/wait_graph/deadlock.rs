@@ -1,0 +1,278 @@
+//! Sessions that wait for each other: one cycle as the explanation, and which of them to release.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use petgraph::algo::kosaraju_scc;
+use petgraph::graph::{DiGraph, NodeIndex};
+use zooscope_protocol::view::{Deadlock, DeadlockMember, Victim};
+use zooscope_protocol::{Action, SessionId, Timestamp};
+
+use super::KnownDeadlocks;
+use super::input::{ContendedLock, Contender, DeadlockLink, LockSession, WaitInput};
+use crate::plan::{plan, target};
+use crate::saturating_u32;
+use crate::state::ClusterState;
+
+#[derive(Debug, Clone)]
+pub(super) struct TrackedDeadlock {
+    pub(super) deadlock: Deadlock,
+    /// The znodes by which it is recognised in the next revision.
+    pub(super) links: Vec<DeadlockLink>,
+    /// Since when it exists, by the console's clock.
+    pub(super) since: Timestamp,
+    /// The indexes of all sessions that wait for each other, not only of those in the cycle.
+    pub(super) sessions: Vec<usize>,
+}
+
+pub(super) fn find(state: &ClusterState, input: &WaitInput, known: &KnownDeadlocks) -> Vec<TrackedDeadlock> {
+    let stuck = StuckSessions::of(input);
+    let (sessions, locks) = (input.sessions.len(), input.locks.len());
+    // The edges lead from a session to the locks that block it, and from a lock to the stuck sessions that hold it.
+    let mut graph: DiGraph<(), (), usize> = DiGraph::with_capacity(sessions + locks, sessions + locks);
+    for _ in 0..sessions + locks {
+        graph.add_node(());
+    }
+    for session in (0..sessions).filter(|session| stuck.sessions[*session]) {
+        for (lock, _) in stuck.blocking_waits(input, session) {
+            graph.add_edge(NodeIndex::new(session), NodeIndex::new(sessions + lock), ());
+        }
+    }
+    for (lock, holders) in stuck.holders.iter().enumerate() {
+        for session in holders.sessions.iter().filter(|session| stuck.sessions[**session]) {
+            graph.add_edge(NodeIndex::new(sessions + lock), NodeIndex::new(*session), ());
+        }
+    }
+    let deadlocks = kosaraju_scc(&graph).into_iter().filter_map(|component| {
+        let mut members: Vec<usize> = component.iter().map(|node| node.index()).collect();
+        members.retain(|node| *node < sessions);
+        members.sort_by_key(|session| input.sessions[*session].id);
+        (members.len() > 1).then(|| describe(state, input, &stuck, members, known))?
+    });
+    let mut deadlocks: Vec<TrackedDeadlock> = deadlocks.collect();
+    deadlocks.sort_by(|a, b| a.links.cmp(&b.links));
+    deadlocks
+}
+
+/// The sessions that wait for each other, directly or indirectly: those that remain after all sessions that can continue have released
+/// their locks.
+struct StuckSessions {
+    /// By the index of the session.
+    sessions: Vec<bool>,
+    /// By the index of the lock.
+    holders: Vec<LockHolders>,
+}
+
+struct LockHolders {
+    sessions: BTreeSet<usize>,
+    /// How many of them are stuck.
+    stuck: usize,
+    /// Whether there is also a holder without a session.
+    has_persistent: bool,
+}
+
+impl StuckSessions {
+    /// Linear: each wait stops blocking at most once, and is examined only when a holder of its lock can continue.
+    fn of(input: &WaitInput) -> Self {
+        let sessions: Vec<bool> = input.sessions.iter().map(|session| !session.waits.is_empty()).collect();
+        let holders = input.locks.iter().map(|lock| {
+            let holders: BTreeSet<usize> = lock.holders.iter().filter_map(|holder| holder.session).collect();
+            LockHolders {
+                stuck: holders.iter().filter(|session| sessions[**session]).count(),
+                sessions: holders,
+                has_persistent: lock.holders.iter().any(|holder| holder.session.is_none()),
+            }
+        });
+        let mut stuck = Self { holders: holders.collect(), sessions };
+        let mut blocking_counts: Vec<usize> = Vec::with_capacity(input.sessions.len());
+        let mut free = Vec::new();
+        for (index, session) in input.sessions.iter().enumerate() {
+            let locks: BTreeSet<usize> = session.waits.iter().map(|(lock, _)| *lock).collect();
+            blocking_counts.push(locks.iter().filter(|lock| stuck.blocks(input, **lock, index)).count());
+            if !locks.is_empty() && blocking_counts[index] == 0 {
+                free.push(index);
+            }
+        }
+        while let Some(session) = free.pop() {
+            // A session that can continue releases its locks.
+            let held: BTreeSet<usize> = input.sessions[session].holds.iter().copied().collect();
+            for lock in held {
+                let unblocked = stuck.unblocked_by(input, lock, session);
+                stuck.holders[lock].stuck -= 1;
+                for waiter in unblocked {
+                    blocking_counts[waiter] -= 1;
+                    if blocking_counts[waiter] == 0 {
+                        free.push(waiter);
+                    }
+                }
+            }
+            stuck.sessions[session] = false;
+        }
+        stuck
+    }
+
+    /// Whether a lock blocks a session that waits for it: if all holders must release it, one other stuck holder is enough; if any holder can,
+    /// all of them must be stuck.
+    fn blocks(&self, input: &WaitInput, lock: usize, session: usize) -> bool {
+        let holders = &self.holders[lock];
+        let holds = holders.sessions.contains(&session);
+        if input.locks[lock].any_holder {
+            self.all_stuck(input, lock) && !holds && !holders.sessions.is_empty()
+        } else {
+            holders.stuck > usize::from(holds && self.sessions[session])
+        }
+    }
+
+    fn all_stuck(&self, input: &WaitInput, lock: usize) -> bool {
+        let holders = &self.holders[lock];
+        !input.locks[lock].has_free_lease
+            && !holders.has_persistent
+            && holders.stuck == holders.sessions.len()
+    }
+
+    /// The sessions that a lock does not block any more if one more holder can continue.
+    fn unblocked_by(&self, input: &WaitInput, lock: usize, session: usize) -> Vec<usize> {
+        let holders = &self.holders[lock];
+        let waiters = input.locks[lock].waiters.iter().filter_map(|waiter| waiter.session);
+        let is_other = |waiter: &usize| *waiter != session && self.sessions[*waiter];
+        let waiters: BTreeSet<usize> = waiters.filter(is_other).collect();
+        let is_holder = |waiter: &usize| holders.sessions.contains(waiter);
+        match holders.stuck {
+            _ if input.locks[lock].any_holder => {
+                let all_stuck = self.all_stuck(input, lock);
+                waiters.into_iter().filter(|waiter| all_stuck && !is_holder(waiter)).collect()
+            }
+            // Without the last stuck holder nobody is blocked. The other holders were not blocked before, either.
+            1 => waiters.into_iter().filter(|waiter| !is_holder(waiter)).collect(),
+            // The only other stuck holder does not block itself.
+            2 => waiters.into_iter().filter(is_holder).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The waits that block a stuck session, each as the lock and the index among its waiters.
+    fn blocking_waits(&self, input: &WaitInput, session: usize) -> Vec<(usize, usize)> {
+        let waits = input.sessions[session].waits.iter().copied();
+        waits.filter(|(lock, _)| self.blocks(input, *lock, session)).collect()
+    }
+}
+
+/// One step of a cycle: a session, the lock for which it waits, and its index among the waiters.
+type CycleStep = (usize, usize, usize);
+
+fn describe(
+    state: &ClusterState,
+    input: &WaitInput,
+    stuck: &StuckSessions,
+    sessions: Vec<usize>,
+    known: &KnownDeadlocks,
+) -> Option<TrackedDeadlock> {
+    /// A deadlock is confirmed after this time. By then the mirror has seen any release that preceded its newest znode.
+    const CONFIRMED_AFTER_MS: u64 = 1_000;
+    let cycle = find_cycle(input, stuck, &sessions)?;
+    // A session holds the lock for which its predecessor waits.
+    let predecessors = || cycle.iter().cycle().skip(cycle.len() - 1);
+    let links = cycle.iter().zip(predecessors()).filter_map(|((session, lock, index), (_, held, _))| {
+        let holder = holder(&input.locks[*held], *session)?;
+        let waiter = &input.locks[*lock].waiters[*index];
+        Some((input.sessions[*session].id, holder.czxid, waiter.czxid))
+    });
+    let links: Vec<DeadlockLink> = links.collect();
+    let members = cycle.iter().zip(predecessors()).map(|((session, lock, _), (_, held, _))| DeadlockMember {
+        session: input.sessions[*session].id,
+        identity: input.sessions[*session].identity.clone(),
+        holds: input.locks[*held].path.clone(),
+        waits_for: input.locks[*lock].path.clone(),
+    });
+    let newest = cycle.iter().map(|(_, lock, index)| input.locks[*lock].waiters[*index].since).max();
+    let newest = newest.unwrap_or_default();
+    // The clock of the servers may be ahead of the console's.
+    let since = known.get(&links).copied().unwrap_or(newest).min(state.at);
+    let deadlock = Deadlock {
+        since: newest,
+        members: members.collect(),
+        confirmed: since.millis_until(state.at) >= CONFIRMED_AFTER_MS,
+        victim: find_victim(state, input, &cycle),
+    };
+    Some(TrackedDeadlock { deadlock, links, since, sessions })
+}
+
+/// The shortest cycle through the first of these sessions.
+fn find_cycle(input: &WaitInput, stuck: &StuckSessions, sessions: &[usize]) -> Option<Vec<CycleStep>> {
+    let start = *sessions.first()?;
+    let members: BTreeSet<usize> = sessions.iter().copied().collect();
+    // The step that led to each session.
+    let mut steps: BTreeMap<usize, CycleStep> = BTreeMap::new();
+    let mut known_locks = BTreeSet::new();
+    let mut open = VecDeque::from([start]);
+    while let Some(session) = open.pop_front() {
+        for (lock, index) in stuck.blocking_waits(input, session) {
+            let holders = &stuck.holders[lock].sessions;
+            // The holders of a lock are visited once, but one of them does not visit itself.
+            if !holders.contains(&session) && !known_locks.insert(lock) {
+                continue;
+            }
+            for holder in holders.iter().filter(|holder| members.contains(holder) && **holder != session) {
+                if *holder == start {
+                    let mut cycle = vec![(session, lock, index)];
+                    let mut current = session;
+                    while current != start {
+                        let step = *steps.get(&current)?;
+                        cycle.push(step);
+                        current = step.0;
+                    }
+                    cycle.reverse();
+                    return Some(cycle);
+                }
+                if let Entry::Vacant(vacant) = steps.entry(*holder) {
+                    vacant.insert((session, lock, index));
+                    open.push_back(*holder);
+                }
+            }
+        }
+    }
+    None
+}
+
+fn holder(lock: &ContendedLock, session: usize) -> Option<&Contender> {
+    lock.holders.iter().find(|holder| holder.session == Some(session))
+}
+
+/// The session that blocks the fewest waiters, of those whose holding znode may be released. If all holders must release a lock, it must be the
+/// only one: if one of two readers is released, the other one still blocks a writer.
+fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> Option<Victim> {
+    const MAX_CANDIDATES: usize = 100;
+    let count_waiters = |session: usize| {
+        let locks: BTreeSet<usize> = input.sessions[session].holds.iter().copied().collect();
+        locks.iter().map(|lock| input.locks[*lock].waiters.len()).sum::<usize>()
+    };
+    let predecessors = cycle.iter().cycle().skip(cycle.len() - 1);
+    let candidates =
+        cycle.iter().zip(predecessors).take(MAX_CANDIDATES).map(|((session, ..), (_, held, _))| {
+            (count_waiters(*session), input.sessions[*session].id, *session, *held)
+        });
+    let mut candidates: Vec<(usize, SessionId, usize, usize)> = candidates.collect();
+    candidates.sort_unstable();
+    candidates.into_iter().find_map(|(waiters, id, session, held)| {
+        let lock = &input.locks[held];
+        let is_only = lock.holders.iter().all(|holder| holder.session == Some(session));
+        let holder = holder(lock, session).filter(|_| lock.any_holder || is_only)?;
+        let target = target(holder.path.clone(), state.tree.get(&holder.path)?);
+        plan(state, "", &Action::Release(target)).ok()?;
+        let next = lock.waiters.first().and_then(|waiter| waiter.session);
+        let next = next.map(|next| format!(" {} gets it next.", session_name(input, next)));
+        let sentence = format!(
+            "Release {}, held by {}.{} Releasing this one affects the fewest waiters.",
+            lock.path,
+            session_name(input, session),
+            next.unwrap_or_default()
+        );
+        let (lock, member) = (lock.path.clone(), holder.path.clone());
+        Some(Victim { session: id, lock, member, behind: saturating_u32(waiters), sentence })
+    })
+}
+
+fn session_name(input: &WaitInput, session: usize) -> String {
+    let LockSession { id, identity, .. } = &input.sessions[session];
+    identity.clone().unwrap_or_else(|| format!("session {id}"))
+}

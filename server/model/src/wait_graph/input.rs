@@ -1,0 +1,114 @@
+//! The contended locks with their holders and waiters, by index.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::{LockKind, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
+
+use crate::state::ClusterState;
+
+/// The contended locks and the sessions that hold them or wait for them.
+#[derive(Debug, Default)]
+pub(super) struct WaitInput {
+    pub(super) locks: Vec<ContendedLock>,
+    pub(super) sessions: Vec<LockSession>,
+    session_indexes: BTreeMap<SessionId, usize>,
+}
+
+#[derive(Debug)]
+pub(super) struct ContendedLock {
+    pub(super) path: ZnodePath,
+    /// Whether a waiter acquires as soon as any holder releases, as in a semaphore.
+    pub(super) any_holder: bool,
+    /// Whether a waiter is about to acquire a free lease.
+    pub(super) has_free_lease: bool,
+    pub(super) holders: Vec<Contender>,
+    pub(super) waiters: Vec<Contender>,
+}
+
+#[derive(Debug)]
+pub(super) struct Contender {
+    pub(super) path: ZnodePath,
+    /// The index of its session. `None` for a persistent znode.
+    pub(super) session: Option<usize>,
+    pub(super) czxid: Zxid,
+    pub(super) since: Timestamp,
+    /// The index of the waiter for which it waits. `None` if it waits for the holders.
+    pub(super) waits_for: Option<usize>,
+}
+
+#[derive(Debug)]
+pub(super) struct LockSession {
+    pub(super) id: SessionId,
+    pub(super) identity: Option<String>,
+    /// The indexes of the locks that it holds.
+    pub(super) holds: Vec<usize>,
+    /// The locks for which it waits, each with its index among the waiters.
+    pub(super) waits: Vec<(usize, usize)>,
+}
+
+/// One session of a deadlock, with the transactions that created the znodes with which it holds and waits.
+pub(crate) type DeadlockLink = (SessionId, Zxid, Zxid);
+
+impl WaitInput {
+    pub(super) fn of(state: &ClusterState) -> Self {
+        /// Limits the time for a directory with a million contenders.
+        const MAX_CONTENDERS: usize = 50_000;
+        let mut input = Self::default();
+        for (path, lock) in state.catalog.locks.iter().filter(|(_, lock)| lock.counts.blocked > 0) {
+            let Some(directory) = state.directory(path) else { continue };
+            let lock_index = input.locks.len();
+            let holders = lock.rule.holders(&directory, MAX_CONTENDERS).into_iter();
+            let holders: Vec<Contender> = holders.map(|member| input.contender(member, None)).collect();
+            let mut waiters: Vec<Contender> = Vec::new();
+            let mut indexes: BTreeMap<ZnodePath, usize> = BTreeMap::new();
+            for member in lock.rule.waiters(&directory, MAX_CONTENDERS) {
+                // Most wait for the one right before them.
+                let last = waiters.last().map(|last| &last.path);
+                let waits_for = match &member.waits_for {
+                    Some(watched) if last == Some(watched) => Some(waiters.len() - 1),
+                    Some(watched) => indexes.get(watched).copied(),
+                    None => None,
+                };
+                indexes.insert(member.path.clone(), waiters.len());
+                // The owner of a pending lease has queued before it created the lease.
+                let queued = lock.counts.waiting_since.filter(|_| member.state == MemberState::Pending);
+                let waiter = input.contender(member, waits_for);
+                waiters.push(Contender { since: queued.unwrap_or(waiter.since), ..waiter });
+            }
+            for session in holders.iter().filter_map(|holder| holder.session) {
+                input.sessions[session].holds.push(lock_index);
+            }
+            for (index, waiter) in waiters.iter().enumerate() {
+                if let Some(session) = waiter.session {
+                    input.sessions[session].waits.push((lock_index, index));
+                }
+            }
+            let any_holder = lock.kind == LockKind::Semaphore;
+            let has_free_lease =
+                any_holder && lock.capacity.is_some_and(|capacity| lock.counts.held_by < capacity);
+            let path = path.clone();
+            input.locks.push(ContendedLock { path, any_holder, has_free_lease, holders, waiters });
+        }
+        input
+    }
+
+    pub(super) fn session_index(&self, session: SessionId) -> Option<usize> {
+        self.session_indexes.get(&session).copied()
+    }
+
+    fn contender(&mut self, member: Member, waits_for: Option<usize>) -> Contender {
+        let Member { path, czxid, created, session, identity, .. } = member;
+        let session = session.map(|id| self.add_session(id, identity));
+        Contender { path, session, czxid, since: created, waits_for }
+    }
+
+    fn add_session(&mut self, id: SessionId, identity: Option<String>) -> usize {
+        let index = *self.session_indexes.entry(id).or_insert_with(|| {
+            self.sessions.push(LockSession { id, identity: None, holds: Vec::new(), waits: Vec::new() });
+            self.sessions.len() - 1
+        });
+        let session = &mut self.sessions[index];
+        session.identity = session.identity.take().or(identity);
+        index
+    }
+}

@@ -1,0 +1,345 @@
+//! Compares the requested locks with the watches that the servers report.
+//!
+//! A report is some seconds older than the tree with which it is compared, so a waiter whose predecessor has just left seems to watch
+//! nothing. Therefore a problem counts only if two successive reports show it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zooscope_protocol::{Confidence, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
+
+use crate::catalog::{Catalog, EphemeralIndex};
+use crate::holders::HolderRule;
+use crate::members::{Directory, MemberKind};
+use crate::recipes::DetectedLock;
+use crate::session_report::{LockWatches, SessionReport};
+use crate::tree::Tree;
+
+/// The maximum number of contenders of a lock that are compared with the watches.
+const MAX_SCANNED: usize = 1_000;
+
+/// The result of comparing a lock's holder with the servers' watches. They can disprove a holder, never confirm one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HolderCheck {
+    /// Its session does not wait for another contender.
+    Passed,
+    /// Its session waits for another contender.
+    Failed,
+    /// The next report decides.
+    Pending,
+    /// Not every server reports its watches.
+    Unavailable,
+}
+
+/// The last two reports about each lock.
+#[derive(Debug, Default)]
+pub(crate) struct WatchAnalysis(BTreeMap<ZnodePath, LockReports>);
+
+#[derive(Debug, Clone)]
+struct LockReports {
+    at: Timestamp,
+    latest: WatchProblems,
+    previous: Option<WatchProblems>,
+}
+
+/// The problems that one report shows.
+#[derive(Debug, Clone, Default)]
+struct WatchProblems {
+    /// Whether every server answered. The problems are known only then, except for phantoms.
+    complete: bool,
+    /// Whether the first waiter had enough time to set its watch.
+    settled: bool,
+    silent_waiters: BTreeMap<ZnodePath, SilentWaiter>,
+    /// Sessions that watch a contender and have no znode here.
+    phantoms: BTreeSet<(ZnodePath, SessionId)>,
+    stuck_readers: BTreeSet<StuckReader>,
+    /// Holders that wait for another contender.
+    waiting_holders: BTreeSet<(ZnodePath, Zxid)>,
+}
+
+/// A reader of kazoo before 2.9 that watches a later writer, each with the transaction that created it. The reader looks like a waiter or
+/// even a holder, but its client is blocked.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct StuckReader {
+    reader: (ZnodePath, Zxid),
+    writer: (ZnodePath, Zxid),
+}
+
+/// A waiter that watches neither its predecessor nor another contender before it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SilentWaiter {
+    czxid: Zxid,
+    predecessor: ZnodePath,
+    /// The siblings that its session watches.
+    pub(crate) watched: BTreeSet<ZnodePath>,
+    /// Those of them that do not exist.
+    pub(crate) deleted: BTreeSet<ZnodePath>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct WatchedLock<'a> {
+    pub(crate) directory: Directory<'a>,
+    pub(crate) lock: &'a DetectedLock,
+    pub(crate) watches: &'a LockWatches,
+    ephemerals: &'a EphemeralIndex,
+}
+
+impl WatchAnalysis {
+    /// Adds a report, unless it was added before.
+    pub(crate) fn with_report(
+        &self,
+        tree: &Tree,
+        catalog: &Catalog,
+        report: &SessionReport,
+        own_session: Option<SessionId>,
+    ) -> Self {
+        let reports = WatchedLock::all(tree, catalog, report).map(|lock| {
+            let (path, at) = (lock.directory.path, lock.watches.at);
+            let mut latest = lock.problems(own_session);
+            // An incomplete report does not clear a holder that two complete ones disproved.
+            if !latest.complete {
+                latest.waiting_holders = self.waiting_holders(path).cloned().collect();
+            }
+            let previous = match self.0.get(path) {
+                Some(known) if known.at == at => known.previous.clone(),
+                Some(known) if known.at < at => Some(known.latest.clone()),
+                _ => None,
+            };
+            (path.clone(), LockReports { at, latest, previous })
+        });
+        Self(reports.collect())
+    }
+
+    /// The problems of a lock in the last two reports.
+    fn last_two(&self, lock: &ZnodePath) -> Option<(&WatchProblems, &WatchProblems)> {
+        let reports = self.0.get(lock)?;
+        Some((&reports.latest, reports.previous.as_ref()?))
+    }
+
+    pub(crate) fn silent_waiters(
+        &self,
+        lock: &ZnodePath,
+    ) -> impl Iterator<Item = (&ZnodePath, SilentWaiter)> {
+        self.last_two(lock).into_iter().flat_map(|(latest, previous)| {
+            latest.silent_waiters.iter().filter_map(|(path, is)| {
+                let was = previous.silent_waiters.get(path)?;
+                let same =
+                    (was.czxid, &was.predecessor, &was.watched) == (is.czxid, &is.predecessor, &is.watched);
+                let deleted = was.deleted.intersection(&is.deleted).cloned().collect();
+                same.then(|| (path, SilentWaiter { deleted, ..is.clone() }))
+            })
+        })
+    }
+
+    pub(crate) fn stuck_readers(&self, lock: &ZnodePath) -> impl Iterator<Item = &StuckReader> {
+        self.in_both(lock, |problems| &problems.stuck_readers)
+    }
+
+    pub(crate) fn waiting_holders(&self, lock: &ZnodePath) -> impl Iterator<Item = &(ZnodePath, Zxid)> {
+        self.in_both(lock, |problems| &problems.waiting_holders)
+    }
+
+    pub(crate) fn phantoms(&self, lock: &ZnodePath) -> impl Iterator<Item = &(ZnodePath, SessionId)> {
+        self.in_both(lock, |problems| &problems.phantoms)
+    }
+
+    /// The problems of one kind that both of the last two reports show.
+    fn in_both<T: Ord + 'static>(
+        &self,
+        lock: &ZnodePath,
+        of_kind: fn(&WatchProblems) -> &BTreeSet<T>,
+    ) -> impl Iterator<Item = &T> {
+        let both = self.last_two(lock).into_iter();
+        both.flat_map(move |(latest, previous)| of_kind(latest).intersection(of_kind(previous)))
+    }
+
+    pub(crate) fn check_holder(&self, lock: &ZnodePath, holder: &Member, now: Timestamp) -> HolderCheck {
+        /// Up to this age a report supports a holder.
+        const MAX_AGE_MS: u64 = 10_000;
+        let Some(reports) = self.0.get(lock) else { return HolderCheck::Pending };
+        let waits = |problems: &WatchProblems| {
+            problems.waiting_holders.contains(&(holder.path.clone(), holder.czxid))
+        };
+        match (waits(&reports.latest), reports.previous.as_ref().is_some_and(waits)) {
+            (true, true) => HolderCheck::Failed,
+            _ if !reports.latest.complete => HolderCheck::Unavailable,
+            // One report may be from the moment at which the lock changed hands.
+            (true, false) => HolderCheck::Pending,
+            _ if !reports.latest.settled || reports.at.millis_until(now) > MAX_AGE_MS => HolderCheck::Pending,
+            _ => HolderCheck::Passed,
+        }
+    }
+
+    pub(crate) fn reported_at(&self, lock: &ZnodePath) -> Option<Timestamp> {
+        self.0.get(lock).map(|reports| reports.at)
+    }
+}
+
+impl<'a> WatchedLock<'a> {
+    pub(crate) fn all(
+        tree: &'a Tree,
+        catalog: &'a Catalog,
+        report: &'a SessionReport,
+    ) -> impl Iterator<Item = Self> {
+        report.watches.iter().filter_map(|(path, watches)| {
+            let (directory, lock) = (catalog.directory(tree, path)?, catalog.locks.get(path)?);
+            Some(Self { directory, lock, watches, ephemerals: &catalog.ephemerals })
+        })
+    }
+
+    pub(crate) fn member(&self, path: &ZnodePath) -> Option<Member> {
+        self.lock.rule.member(&self.directory, path)
+    }
+
+    /// Whether a session owns a znode below the lock, or in the same directory as this one.
+    pub(crate) fn has_znode_near(&self, session: SessionId, path: &ZnodePath) -> bool {
+        let directory = path.parent();
+        let mut own = self.ephemerals.owned_by(session).take(MAX_SCANNED).map(|(_, own)| own);
+        own.any(|own| own.parent() == directory || own.is_within(self.directory.path))
+    }
+
+    /// The reader and the writer of a stuck reader, if both are unchanged.
+    pub(crate) fn current_members(&self, stuck: &StuckReader) -> Option<(Member, Member)> {
+        let member =
+            |(path, czxid): &(ZnodePath, Zxid)| self.member(path).filter(|member| member.czxid == *czxid);
+        let writer = member(&stuck.writer).filter(|writer| writer.state == MemberState::Waiting)?;
+        Some((member(&stuck.reader)?, writer))
+    }
+
+    /// The contender of a silent waiter, if nothing has changed since it was found.
+    pub(crate) fn current_waiter(&self, path: &ZnodePath, silent: &SilentWaiter) -> Option<Member> {
+        let is_same = |member: &Member| {
+            member.czxid == silent.czxid
+                && member.state == MemberState::Waiting
+                && member.waits_for.as_ref() == Some(&silent.predecessor)
+        };
+        let is_deleted = |path: &ZnodePath| self.directory.tree.get(path).is_none();
+        self.member(path).filter(|member| is_same(member) && silent.deleted.iter().all(is_deleted))
+    }
+
+    fn problems(&self, own_session: Option<SessionId>) -> WatchProblems {
+        /// How long a client may take to set its watch.
+        const SETTLE_MS: u64 = 500;
+        let DetectedLock { rule, recipe, counts, .. } = self.lock;
+        let LockWatches { at, complete, .. } = self.watches;
+        let mut problems = WatchProblems { complete: *complete, ..WatchProblems::default() };
+        problems.settled = counts.waiting_since.is_some_and(|first| first.millis_until(*at) >= SETTLE_MS);
+        if rule.has_queue() {
+            problems.phantoms = self.find_phantoms(own_session);
+        }
+        if !complete {
+            return problems;
+        }
+        problems.waiting_holders = self.find_waiting_holders();
+        // Other contenders may poll, or watch the children, which no server reports.
+        if rule.watches_predecessor() && recipe.confidence == Confidence::Certain {
+            problems.silent_waiters = self.find_silent_waiters();
+        }
+        if matches!(rule, HolderRule::ReadWrite { members: MemberKind::KazooLock, .. }) {
+            problems.stuck_readers = self.find_stuck_readers();
+        }
+        problems
+    }
+
+    fn find_silent_waiters(&self) -> BTreeMap<ZnodePath, SilentWaiter> {
+        let by_session = self.watches_by_session();
+        let silent = |waiter: Member| {
+            let session = waiter.session.filter(|_| waiter.state == MemberState::Waiting)?;
+            let is_sibling = |path: &ZnodePath| path.parent() == waiter.path.parent();
+            let predecessor = waiter.waits_for.clone().filter(is_sibling)?;
+            // It may have been about to set its watch when the servers were asked.
+            if waiter.created >= self.watches.at {
+                return None;
+            }
+            let all = by_session.get(&session).cloned().unwrap_or_default();
+            let watched: BTreeSet<ZnodePath> =
+                all.into_iter().filter(|path| *path != waiter.path && is_sibling(path)).collect();
+            let is_deleted = |path: &&ZnodePath| self.directory.tree.get(path).is_none();
+            let deleted: BTreeSet<ZnodePath> = watched.iter().filter(is_deleted).cloned().collect();
+            let is_later =
+                |path: &ZnodePath| self.member(path).is_some_and(|member| waiter.order(&member).is_lt());
+            // Any watch on an earlier znode wakes it, too, and it then checks its position again.
+            let wakes = watched.contains(&predecessor)
+                || watched.iter().any(|path| !deleted.contains(path) && !is_later(path));
+            let silent = SilentWaiter { czxid: waiter.czxid, predecessor, watched, deleted };
+            (!wakes).then_some((waiter.path, silent))
+        };
+        let waiters = self.lock.rule.waiters(&self.directory, MAX_SCANNED);
+        waiters.into_iter().filter_map(silent).collect()
+    }
+
+    /// The contender of a session. `None` if it has several here, because its watches may belong to any of them.
+    fn only_member(&self, session: SessionId) -> Option<Member> {
+        let own = self.ephemerals.owned_by(session).take(MAX_SCANNED);
+        let mut own = own.filter_map(|(_, path)| self.member(path));
+        own.next().filter(|_| own.next().is_none())
+    }
+
+    /// The supposed holders that wait for another contender. Their watches lead, from contender to contender, to a waiter that watches
+    /// nothing: the real holder. A single watch proves nothing, because a timed-out thread may have left it behind. Following such a watch
+    /// leads back to the holder.
+    fn find_waiting_holders(&self) -> BTreeSet<(ZnodePath, Zxid)> {
+        let by_session = self.watches_by_session();
+        let waits = |holder: &Member| {
+            if holder.session.is_none_or(|session| !by_session.contains_key(&session)) {
+                return false;
+            }
+            let mut seen = BTreeSet::from([holder.path.clone()]);
+            let mut open = vec![holder.clone()];
+            while let Some(member) = open.pop() {
+                let session = member.session.filter(|session| self.only_member(*session).is_some());
+                let Some(session) = session else { continue };
+                let watched = by_session.get(&session).into_iter().flatten();
+                let others: Vec<&ZnodePath> = watched.filter(|path| **path != member.path).collect();
+                // The first waiter of a semaphore watches the children of a directory, which no server reports.
+                let expected = || member.waits_for.as_ref().and_then(|path| self.member(path));
+                if others.is_empty() && member.state == MemberState::Waiting && expected().is_some() {
+                    return true;
+                }
+                let next = others.into_iter().filter_map(|path| self.member(path));
+                open.extend(next.filter(|next| seen.insert(next.path.clone())));
+            }
+            false
+        };
+        let holders = self.lock.rule.holders(&self.directory, MAX_SCANNED).into_iter();
+        holders.filter(waits).map(|holder| (holder.path, holder.czxid)).collect()
+    }
+
+    fn find_stuck_readers(&self) -> BTreeSet<StuckReader> {
+        let waiters = self.lock.rule.waiters(&self.directory, MAX_SCANNED).into_iter();
+        let stuck = waiters.filter(|waiter| waiter.mode == LockMode::Write).filter_map(|writer| {
+            let mut sessions = self.watches.by_path.get(&writer.path)?.iter();
+            let is_earlier_reader =
+                |member: &Member| member.mode == LockMode::Read && member.order(&writer).is_lt();
+            let reader = sessions.find_map(|session| self.only_member(*session).filter(is_earlier_reader))?;
+            Some(StuckReader { reader: (reader.path, reader.czxid), writer: (writer.path, writer.czxid) })
+        });
+        stuck.collect()
+    }
+
+    fn find_phantoms(&self, own_session: Option<SessionId>) -> BTreeSet<(ZnodePath, SessionId)> {
+        let is_semaphore =
+            matches!(self.lock.rule, HolderRule::KazooSemaphore | HolderRule::CuratorSemaphore);
+        let is_queued = |path: &ZnodePath| {
+            // The leases of a semaphore are watched for other reasons, too.
+            let member = self.member(path);
+            member.is_some_and(|member| !is_semaphore || member.state == MemberState::Waiting)
+        };
+        let watched = self.watches.by_path.iter().filter(|(path, _)| is_queued(path));
+        let watched =
+            watched.flat_map(|(path, sessions)| sessions.iter().map(move |session| (path, *session)));
+        watched
+            .filter(|(path, session)| Some(*session) != own_session && !self.has_znode_near(*session, path))
+            .map(|(path, session)| (path.clone(), session))
+            .collect()
+    }
+
+    fn watches_by_session(&self) -> BTreeMap<SessionId, BTreeSet<ZnodePath>> {
+        let mut sessions: BTreeMap<SessionId, BTreeSet<ZnodePath>> = BTreeMap::new();
+        for (path, watchers) in &self.watches.by_path {
+            for session in watchers {
+                sessions.entry(*session).or_default().insert(path.clone());
+            }
+        }
+        sessions
+    }
+}

@@ -1,0 +1,103 @@
+//! Ranges and pages of the children of a znode.
+
+use zooscope_model::{Revision, views};
+use zooscope_protocol::ChildRange;
+use zooscope_protocol::view::ChildList;
+use zooscope_protocol::znode::ChildSort;
+
+use crate::fixture_tree::{TestTree, at};
+
+fn names(list: &ChildList) -> Vec<&str> {
+    list.rows.iter().map(|child| child.name.as_str()).collect()
+}
+
+fn range(sort: ChildSort, limit: u32) -> ChildRange {
+    ChildRange { sort, ..ChildRange::first(at("/d"), limit) }
+}
+
+/// The rows of all pages.
+fn paged_names(revision: &Revision, range: &ChildRange) -> Vec<String> {
+    let (mut names, mut after) = (Vec::new(), None);
+    loop {
+        let page = views::children_after(revision, range, after.as_deref()).unwrap();
+        names.extend(page.rows.into_iter().map(|child| child.name));
+        after = page.next;
+        if after.is_none() {
+            return names;
+        }
+    }
+}
+
+#[test]
+fn children_are_sorted_in_each_order() {
+    let mut built = TestTree::default();
+    built.create("/d/node10", 0, b"1234567");
+    built.create("/d/b-9", 0, b"");
+    built.create("/d/a/x/y", 0, b"12");
+    built.create("/d/a/z", 0, b"");
+    built.create("/d/other", 0, b"123");
+    let revision = built.revision();
+    for (sort, expected) in [
+        (ChildSort::Name, ["a", "b-9", "node10", "other"]),
+        (ChildSort::Number, ["b-9", "node10", "a", "other"]),
+        (ChildSort::Created, ["other", "a", "b-9", "node10"]),
+        (ChildSort::Changed, ["other", "a", "b-9", "node10"]),
+        (ChildSort::Size, ["node10", "other", "a", "b-9"]),
+        (ChildSort::Descendants, ["a", "b-9", "node10", "other"]),
+    ] {
+        let list = views::children(&revision, &range(sort, 10));
+        assert_eq!((names(&list), list.sort), (expected.to_vec(), sort));
+        assert_eq!((list.descendants, list.subtree_bytes), (7, 12));
+        assert!(list.rows.is_sorted_by(|a, b| a.order(b, sort).is_lt()));
+        for limit in 1..4 {
+            assert_eq!(paged_names(&revision, &range(sort, limit)), expected, "{sort:?}, {limit} each");
+        }
+    }
+}
+
+#[test]
+fn page_continues_after_a_deleted_child() {
+    let mut built = TestTree::default();
+    for (name, size) in [("a", 1), ("b", 3), ("c", 2)] {
+        built.create(&format!("/d/{name}"), 0, &vec![0; size]);
+    }
+    let by_size = range(ChildSort::Size, 2);
+    let next = views::children_after(&built.revision(), &by_size, None).unwrap().next;
+    built.delete("/d/c");
+    let rest = views::children_after(&built.revision(), &by_size, next.as_deref()).unwrap();
+    assert_eq!((rest.rows[0].name.as_str(), rest.rows.len(), rest.next), ("a", 1, None));
+}
+
+#[test]
+fn range_is_centred_on_a_child() {
+    let mut built = TestTree::default();
+    for number in 0..20 {
+        built.create(&format!("/d/n{number:02}"), 0, &vec![b'x'; 300 + number]);
+    }
+    let revision = built.revision();
+    let around = |sort, name: &str| {
+        let range = ChildRange { around: Some(name.to_owned()), values: true, ..range(sort, 4) };
+        views::children(&revision, &range)
+    };
+    let list = around(ChildSort::Name, "n12");
+    assert_eq!((names(&list), list.start, list.total), (vec!["n10", "n11", "n12", "n13"], 10, 20));
+    assert_eq!(list.rows[0].value.as_ref().unwrap().0.len(), 200);
+    assert_eq!(around(ChildSort::Name, "n115").start, 10, "the place of a missing name");
+    assert_eq!(around(ChildSort::Name, "n00").start, 0);
+    assert_eq!(names(&around(ChildSort::Size, "n12")), ["n14", "n13", "n12", "n11"]);
+}
+
+#[test]
+fn large_directories_are_sorted_by_name() {
+    let mut built = TestTree::default();
+    for number in 0..=ChildSort::MAX_CHILDREN {
+        built.create(&format!("/d/{number:06}"), 0, b"");
+    }
+    let revision = built.revision();
+    let newest = range(ChildSort::Created, 1);
+    let list = views::children(&revision, &newest);
+    assert_eq!((list.sort, names(&list)), (ChildSort::Name, vec!["000000"]));
+    assert_eq!(views::children_after(&revision, &newest, None).unwrap().sort, ChildSort::Name);
+    let some = ChildRange { query: "0100".to_owned(), ..newest };
+    assert_eq!(names(&views::children(&revision, &some)), ["010000"]);
+}

@@ -1,0 +1,152 @@
+//! Trees that tests build with the stats that a ZooKeeper server would assign.
+
+use std::sync::Arc;
+
+use zooscope_model::{LockWatches, PutResult, Record, Revision, SessionReport, Tree};
+use zooscope_protocol::{ClientInfo, ClusterStatus, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+
+use crate::recorded::info;
+
+/// The tree of a ZooKeeper server. Each transaction takes one second.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct TestTree {
+    pub(crate) tree: Tree,
+    zxid: i64,
+}
+
+pub(crate) fn at(text: &str) -> ZnodePath {
+    ZnodePath::parse(text).unwrap()
+}
+
+/// The UUID of a kazoo object.
+pub(crate) fn hex(object: u32) -> String {
+    format!("{object:032x}")
+}
+
+/// The UUID in the name of a Curator contender.
+pub(crate) fn guid(object: u32) -> String {
+    format!("{object:08x}-0cf9-4763-bb37-1e94d0ab7deb")
+}
+
+impl TestTree {
+    /// The time of the last transaction.
+    pub(crate) fn now(&self) -> Timestamp {
+        Timestamp(1_700_000_000_000 + self.zxid * 1_000)
+    }
+
+    /// Advances the clock.
+    pub(crate) fn advance(&mut self, seconds: i64) {
+        self.zxid += seconds;
+    }
+
+    /// Creates a persistent znode and its missing parents.
+    pub(crate) fn dir(&mut self, path: &str) {
+        self.create(path, 0, b"");
+    }
+
+    /// Creates an ephemeral znode and its missing parents.
+    pub(crate) fn ephemeral(&mut self, path: &str, session: i64) {
+        self.create(path, session, b"");
+    }
+
+    /// Creates a znode and its missing parents. Session 0 creates a persistent one.
+    pub(crate) fn create(&mut self, path: &str, session: i64, data: &[u8]) {
+        let path = at(path);
+        if let Some(parent) = path.parent().filter(|parent| self.tree.get(parent).is_none()) {
+            self.dir(parent.as_str());
+        }
+        self.zxid += 1;
+        let stat = Stat {
+            czxid: Zxid(self.zxid),
+            mzxid: Zxid(self.zxid),
+            pzxid: Zxid(self.zxid),
+            ctime: self.now(),
+            mtime: self.now(),
+            ephemeral_owner: session,
+            data_length: i32::try_from(data.len()).unwrap(),
+            ..Stat::default()
+        };
+        let record = Record { stat, data: Arc::from(data), readable: true };
+        assert_eq!(self.tree.put(&path, record), PutResult::Created, "{path}");
+        self.count_child(&path, 1);
+    }
+
+    pub(crate) fn delete(&mut self, path: &str) {
+        self.zxid += 1;
+        assert!(self.tree.remove(&at(path)), "{path}");
+        self.count_child(&at(path), -1);
+    }
+
+    fn count_child(&mut self, child: &ZnodePath, children: i32) {
+        let parent = child.parent().unwrap();
+        let mut record = self.tree.get(&parent).unwrap().record().clone();
+        record.stat.cversion += 1;
+        record.stat.num_children += children;
+        record.stat.pzxid = Zxid(self.zxid);
+        self.tree.put(&parent, record);
+    }
+
+    /// Adds contenders to a kazoo lock. The first session holds.
+    pub(crate) fn kazoo(&mut self, lock: &str, sessions: &[i64]) {
+        for (number, session) in sessions.iter().enumerate() {
+            let object = hex(self.zxid as u32 + 1);
+            self.ephemeral(&format!("{lock}/{object}__lock__{number:010}"), *session);
+        }
+    }
+
+    /// Adds contenders to a Curator mutex. All have the same address.
+    pub(crate) fn curator(&mut self, lock: &str, sessions: &[i64]) {
+        for (number, session) in sessions.iter().enumerate() {
+            let name = format!("{lock}/_c_{}-lock-{number:010}", guid(self.zxid as u32 + 1));
+            self.create(&name, *session, b"10.0.0.7");
+        }
+    }
+
+    /// Creates a kazoo semaphore without a free lease.
+    pub(crate) fn semaphore(&mut self, path: &str, holders: &[i64], waiters: &[i64]) {
+        self.create(path, 0, holders.len().to_string().as_bytes());
+        self.dir(&format!("{path}-__lock__"));
+        for session in holders {
+            let object = hex(self.zxid as u32 + 1);
+            self.ephemeral(&format!("{path}/{object}"), *session);
+        }
+        self.kazoo(&format!("{path}-__lock__"), waiters);
+    }
+
+    /// The first live revision of this tree.
+    pub(crate) fn revision(&self) -> Revision {
+        let first = Revision::first(info(ClusterStatus::Scanning), self.now());
+        first.next(self.tree.clone(), info(ClusterStatus::Live), self.now())
+    }
+
+    /// The next revision, with this tree.
+    pub(crate) fn after(&self, before: &Revision) -> Revision {
+        before.next(self.tree.clone(), info(ClusterStatus::Live), self.now())
+    }
+}
+
+/// The revision after some seconds without a change.
+pub(crate) fn after_seconds(revision: Revision, seconds: i64) -> Revision {
+    let start = revision.at;
+    (1..=seconds).fold(revision, |now, second| now.tick(Timestamp(start.0 + second * 1_000)).unwrap())
+}
+
+/// A report of all servers about the watches at a lock.
+pub(crate) fn watches(
+    revision: &Revision,
+    lock: &str,
+    seconds: i64,
+    watched: &[(&str, &[i64])],
+) -> SessionReport {
+    let at_time = Timestamp(revision.at.0 + seconds * 1_000);
+    let by_path = watched
+        .iter()
+        .map(|(path, sessions)| (at(path), sessions.iter().map(|session| SessionId(*session)).collect()));
+    let watches = LockWatches { at: at_time, complete: true, by_path: by_path.collect() };
+    SessionReport { at: at_time, watches: [(at(lock), watches)].into(), ..SessionReport::default() }
+}
+
+/// A report about the client of one session.
+pub(crate) fn client_report(session: i64, client: ClientInfo) -> SessionReport {
+    SessionReport { clients: [(SessionId(session), client)].into(), ..SessionReport::default() }
+}

@@ -1,0 +1,109 @@
+//! Children of a lock's directory that its library did not create: findings, holders and allowed actions.
+
+use zooscope_model::{plan, views};
+use zooscope_protocol::{Action, Confidence, Finding, Plan, Refusal, Severity, Target};
+
+use crate::fixture_tree::at;
+use crate::layout_tree::LayoutTree;
+
+fn foreign(tree: &LayoutTree) -> Finding {
+    views::findings(&tree.0, Some("foreign_child"), 9).rows.remove(0)
+}
+
+/// Plans to release the first holder.
+fn release(tree: &LayoutTree, lock: &str) -> Result<Plan, Refusal> {
+    let lock = views::lock(&tree.0, &at(lock), 9).unwrap();
+    plan(&tree.0, "demo", &Action::Release(Target::from(&lock.holders[0])))
+}
+
+#[test]
+fn contenders_of_several_libraries_share_one_queue() {
+    let mixed = LayoutTree::tree(
+        "/l/_c_{A}-lock-0000000000 @1
+         /l/_c_{a}-lock-0000000001 @2
+         /l/mine-lock-0000000002 @4
+         /l/_c_{b}-lock-0000000003 @3",
+    );
+    let members = "_c_{A}-lock-0000000000 | _c_{a}-lock-0000000001>_c_{A}-lock-0000000000 \
+                  mine-lock-0000000002>_c_{a}-lock-0000000001 _c_{b}-lock-0000000003>mine-lock-0000000002";
+    let names = "curator.InterProcessMutex or go-zookeeper.Lock or zookeeper-client.Lock";
+    mixed.check_lock("/l", names, Confidence::Likely, members);
+    let two = LayoutTree::tree("/l/_c_{A}-lock-0000000001 @1\n/l/lock-0000000000 @2");
+    two.check_lock(
+        "/l",
+        names,
+        Confidence::Likely,
+        "lock-0000000000 | _c_{A}-lock-0000000001>lock-0000000000",
+    );
+}
+
+#[test]
+fn curator_lock_with_foreign_first_child_is_refused() {
+    for (first, severity) in [
+        ("-note", Severity::Critical),
+        ("0-note", Severity::Critical),
+        // Curator sorts by the text after `lock-`.
+        ("zz-lock-", Severity::Critical),
+        ("note-lock-00", Severity::Critical),
+        ("zzz", Severity::Info),
+        ("lock-config", Severity::Info),
+    ] {
+        let tree = LayoutTree::tree(&format!(
+            "/l/{first}\n/l/_c_{{a}}-lock-0000000001 @2\n/l/_c_{{b}}-lock-0000000002 @3"
+        ));
+        assert_eq!(foreign(&tree).severity, severity, "{first}");
+        let planned = release(&tree, "/l");
+        assert_eq!(planned.is_ok(), severity == Severity::Info, "{first}");
+        if let Err(refusal) = planned {
+            assert!(
+                refusal.detail.starts_with(&format!("`{first}` is in this lock's directory")),
+                "{}",
+                refusal.detail
+            );
+        }
+    }
+}
+
+#[test]
+fn lock_with_foreign_first_contender_is_refused() {
+    let kazoo = |number: u32| {
+        LayoutTree::tree(&format!("/l/{{A}}__lock__0000000001 @1\n/l/_c_{{B}}-lock-{number:010} @2"))
+    };
+    assert!(release(&kazoo(2), "/l").is_ok());
+    assert!(release(&kazoo(0), "/l").is_err());
+    let go = LayoutTree::tree("/l/_c_{A}-lock-0000000000 @1\n/l/_c_{B}-lock-0000000001 @2\n/l/note");
+    assert!(
+        release(&go, "/l").unwrap_err().detail.contains("`note`"),
+        "go-zookeeper cannot acquire beside it"
+    );
+}
+
+#[test]
+fn foreign_child_explains_known_library_behaviour() {
+    let describe = |tree: &str| {
+        let finding = foreign(&LayoutTree::tree(tree));
+        (finding.severity, finding.sentence)
+    };
+    let native = "/l/x-0000000000000001-0000000005 @1\n/l/";
+    let (severity, sentence) = describe(&format!("{native}config"));
+    assert!(severity == Severity::Info && sentence.contains("It sorts after the contenders"), "{sentence}");
+    for first in ["a-0000000001", "a-!", "zz-00"] {
+        let (severity, sentence) = describe(&format!("{native}{first}"));
+        assert!(
+            severity == Severity::Critical && sentence.contains("zoo_lock takes it for the holder"),
+            "{sentence}"
+        );
+    }
+    let java = "/l/x-1-0000000005 @1 = \u{12}4\n/l/";
+    let (severity, sentence) = describe(&format!("{java}config"));
+    assert!(severity == Severity::Info && sentence.contains("It sorts after the contenders"), "{sentence}");
+    let (severity, _) = describe(&format!("{java}zz-3"));
+    assert_eq!(severity, Severity::Critical);
+    let (_, sentence) = describe("/l/{A}__lock__0000000000 @1\n/l/config");
+    assert!(sentence.ends_with("kazoo ignores such children."), "{sentence}");
+    let (severity, sentence) = describe("/l/lock-{A}-0000000000 @1\n/l/config");
+    assert!(
+        severity == Severity::Info && sentence.ends_with("It is not known how this library treats it."),
+        "{sentence}"
+    );
+}

@@ -1,0 +1,150 @@
+//! Patterns, names and data that try to make the console slow or to exhaust its memory.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use zooscope_model::{Declared, Record, Revision, Tree, view_content};
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::{ClusterStatus, Content, Declaration, Stat, Timestamp, View, ZnodePath, Zxid};
+
+use crate::declared::{declaration, declarations};
+use crate::recorded::info;
+
+fn refused(change: impl Fn(&mut Declaration)) -> bool {
+    let mut one = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
+    change(&mut one);
+    let start = Instant::now();
+    let refused = Declared::new(one).is_err();
+    assert!(start.elapsed() < Duration::from_secs(2), "the validation is slow");
+    refused
+}
+
+#[test]
+fn large_regular_expressions_are_refused() {
+    assert!(!refused(|_| {}));
+    assert!(refused(|one| one.members = format!("{}-(?<sequence>\\d+)", "a".repeat(64 * 1024))), "64 KiB");
+    assert!(refused(|one| one.readers = Some("a".repeat(64 * 1024))), "64 KiB");
+    // Short texts that are large when compiled.
+    for large in [
+        r"((\w{50}){50}){50}(?<sequence>\d+)",
+        r"\w{1000}{1000}(?<sequence>\d+)",
+        r"(?:\pL{500}){500}(?<sequence>\d+)",
+    ] {
+        assert!(refused(|one| one.members = large.to_owned()), "{large}");
+    }
+    // Engines with linear time do not support these.
+    for unsupported in [
+        r"(a)\1(?<sequence>\d+)",
+        r"(?=a)(?<sequence>\d+)",
+        r"(?<!b)(?<sequence>\d+)",
+        r"(?>a*)(?<sequence>\d+)",
+    ] {
+        assert!(refused(|one| one.members = unsupported.to_owned()), "{unsupported}");
+    }
+    assert!(refused(|one| one.path = format!("/{}", "**/".repeat(30_000))), "a path with many stars");
+}
+
+/// A tree with one member in `/d`.
+fn tree_with_member(name: &str, data: &[u8]) -> Tree {
+    let mut tree = Tree::default();
+    for (number, (at, owner, data)) in
+        [("/d", 0, &b""[..]), (&format!("/d/{name}"), 7, data)].into_iter().enumerate()
+    {
+        let stat = Stat {
+            czxid: Zxid(i64::try_from(number).unwrap() + 1),
+            ephemeral_owner: owner,
+            data_length: i32::try_from(data.len()).unwrap(),
+            ..Stat::default()
+        };
+        let path = ZnodePath::parse(at).unwrap();
+        tree.put(&path, Record { stat, data: Arc::from(data), readable: true });
+    }
+    tree
+}
+
+/// The view of `/d` with a declaration.
+fn view(tree: Tree, declaration: &Declaration) -> Content {
+    let at = Timestamp(1_000_000);
+    let first = Revision::first(info(ClusterStatus::Scanning), at)
+        .with_declarations(declarations([declaration.clone()]), at);
+    let revision = first.next(tree, info(ClusterStatus::Live), at);
+    view_content(&revision, &View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 });
+    view_content(&revision, &View::Lock { path: ZnodePath::parse("/d").unwrap() })
+}
+
+#[test]
+fn regular_expressions_match_in_linear_time() {
+    let name = format!("{}!", "a".repeat(30_000));
+    for pattern in [
+        r"(a+)+(?<sequence>\d+)",
+        r"(a|a)*(?<sequence>\d+)",
+        r"(a|aa)+(?<sequence>\d+)",
+        r"(.*a){20}(?<sequence>\d+)",
+        r"([a-z]+)*(?<sequence>\d+)",
+        r"^(([a-z])+.)+(?<sequence>\d+)",
+    ] {
+        let declared = declaration("d", "/d", DeclaredKind::Mutex, pattern);
+        let start = Instant::now();
+        view(tree_with_member(&name, b""), &declared);
+        assert!(start.elapsed() < Duration::from_secs(2), "{pattern}: {:?}", start.elapsed());
+    }
+}
+
+#[test]
+fn hostile_data_is_decoded_safely() {
+    let deep = |open: &str, count: usize| open.repeat(count).into_bytes();
+    let gzip = [&[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3][..], &[0xff; 4_096]].concat();
+    let zstd = [&[0x28, 0xb5, 0x2f, 0xfd, 0xe0][..], &[0xff; 4_096]].concat();
+    let java = [&[0xac, 0xed, 0, 5][..], b"sr\x00\x11java.util.HashMap"].concat();
+    let pickle = b"\x80\x04c__builtin__\neval\n".to_vec();
+    let datas = [
+        deep("[", 1_000_000),
+        deep("{\"a\":", 200_000),
+        deep("[[[", 300_000),
+        format!("{{\"owner\":\"{}\"}}", "x".repeat(1_000_000)).into_bytes(),
+        format!("{{\"owner\":{}}}", "9".repeat(1_000_000)).into_bytes(),
+        gzip,
+        zstd,
+        java,
+        pickle,
+    ];
+    for identity in [
+        IdentityDecoder::Json("/owner".to_owned()),
+        IdentityDecoder::Utf8,
+        IdentityDecoder::Hex,
+        IdentityDecoder::None,
+    ] {
+        let mut declared = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
+        declared.identity = identity;
+        for data in &datas {
+            let start = Instant::now();
+            let content = view(tree_with_member("n-1", data), &declared);
+            let json = serde_json::to_string(&content).unwrap();
+            assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
+            assert!(
+                json.len() < 64 * 1024 + 4 * data.len().min(16 * 1024),
+                "{} of {}",
+                json.len(),
+                data.len()
+            );
+        }
+    }
+}
+
+#[test]
+fn large_declared_lock_is_shown_quickly() {
+    let mut declared = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
+    declared.identity = IdentityDecoder::Json("/owner".to_owned());
+    let mut tree = tree_with_member("n-1", b"");
+    let data: Arc<[u8]> = Arc::from("[".repeat(4_000).as_bytes());
+    for number in 0..100_000 {
+        let stat =
+            Stat { czxid: Zxid(number + 10), ephemeral_owner: 7, data_length: 4_000, ..Stat::default() };
+        let path = ZnodePath::parse(&format!("/d/n-{}", number + 2)).unwrap();
+        tree.put(&path, Record { stat, data: data.clone(), readable: true });
+    }
+    let start = Instant::now();
+    view(tree, &declared);
+    assert!(start.elapsed() < Duration::from_secs(30), "{:?}", start.elapsed());
+}

@@ -1,0 +1,385 @@
+//! Plans for items of recorded queues: their steps and refusals.
+
+use zooscope_model::{Record, Revision, Tree, plan, views};
+use zooscope_protocol::action::{Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, ReturnPosition};
+use zooscope_protocol::{
+    Action, Bytes, ClientInfo, Item, Plan, Refusal, RefusalCode, SessionId, Step, Target, Timestamp,
+    ZnodePath, Zxid,
+};
+
+use crate::fixture_tree::{at, client_report};
+use crate::recorded::{Recorded, info};
+
+pub(crate) fn item(revision: &Revision, queue: &str, index: usize) -> Item {
+    views::items(revision, &at(queue), index, 1).unwrap().remove(0)
+}
+
+pub(crate) fn target(item: &Item) -> Target {
+    Target::from(item)
+}
+
+pub(crate) fn try_plan(revision: &Revision, action: &Action) -> Result<Plan, RefusalCode> {
+    plan(revision, "demo", action).map_err(|refusal: Refusal| refusal.code)
+}
+
+fn requeue(
+    revision: &Revision,
+    queue: &str,
+    index: usize,
+    with: impl Fn(&mut Requeue),
+) -> Result<Plan, RefusalCode> {
+    let mut requeue = Requeue::from(target(&item(revision, queue, index)));
+    with(&mut requeue);
+    try_plan(revision, &Action::Requeue(requeue))
+}
+
+fn head(revision: &Revision, queue: &str, index: usize) -> Result<Step, RefusalCode> {
+    requeue(revision, queue, index, |requeue| requeue.to = QueueEnd::Head)
+        .map(|plan| plan.steps.last().unwrap().clone())
+}
+
+fn prefix(plan: &Plan) -> &str {
+    plan.steps
+        .iter()
+        .rev()
+        .find_map(|step| match step {
+            Step::Move { prefix, .. } | Step::Create { prefix, .. } => Some(prefix.name()),
+            _ => None,
+        })
+        .unwrap()
+}
+
+fn codes(messages: &[zooscope_protocol::PlanMessage]) -> Vec<&str> {
+    messages.iter().map(|message| message.code.as_str()).collect()
+}
+
+/// The next revision, with one more znode.
+fn with_znode(revision: &Revision, path: &str, czxid: i64, data: &[u8]) -> Revision {
+    let mut tree: Tree = revision.tree.clone();
+    let mut stat = zooscope_protocol::Stat::default();
+    (stat.czxid, stat.data_length) = (Zxid(czxid), i32::try_from(data.len()).unwrap());
+    tree.put(&at(path), Record { stat, data: data.into(), readable: true });
+    revision.next(tree, info(zooscope_protocol::ClusterStatus::Live), revision.at)
+}
+
+#[test]
+fn requeue_to_head_lowers_number_or_priority() {
+    let kazoo = Recorded::tree("kazoo-2.11-queue").revision;
+    let queue = "/r/kazoo-2.11/queue";
+    // The first item has another priority, so the item gets a lower one.
+    let Step::Move { prefix, .. } = head(&kazoo, queue, 2).unwrap() else { panic!("expected a move") };
+    assert_eq!(prefix.name(), "entry-049-");
+    assert_eq!(head(&kazoo, queue, 0), Err(RefusalCode::NotAllowed), "it is the first item");
+    // Within one priority, the item gets the number before the first one.
+    let more = with_znode(&kazoo, "/r/kazoo-2.11/queue/entry-050-0000000007", 900, b"x");
+    let Step::Rename { path, .. } = head(&more, queue, 1).unwrap() else { panic!("expected a new name") };
+    assert_eq!(path.name(), "entry-050-0000000000");
+
+    let curator = Recorded::tree("curator-5.7-priority-queue").revision;
+    let Step::Move { prefix, .. } = head(&curator, "/r/curator-5.7/pqueue", 3).unwrap() else { panic!() };
+    assert_eq!(prefix.name(), "queue-0FFFFFFFC");
+    let delay = Recorded::tree("curator-5.7-delay-queue").revision;
+    let Step::Move { prefix, .. } = head(&delay, "/r/curator-5.7/dqueue", 2).unwrap() else { panic!() };
+    assert_eq!(prefix.name(), "queue-|1A20A70803D|");
+    // No number is lower than 0.
+    for (file, queue) in [
+        ("curator-5.7-queue", "/r/curator-5.7/queue"),
+        ("curator-5.7-id-queue", "/r/curator-5.7/idqueue"),
+        ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue"),
+    ] {
+        assert_eq!(head(&Recorded::tree(file).revision, queue, 2), Err(RefusalCode::NotAllowed), "{file}");
+    }
+}
+
+#[test]
+fn requeue_to_head_uses_number_before_first_item() {
+    for (file, queue, name) in [
+        ("curator-5.7-queue", "/r/curator-5.7/queue", "queue-0000000000"),
+        ("curator-5.7-id-queue", "/r/curator-5.7/idqueue", "queue-|order-17|0000000000"),
+        ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", "qn-0000000000"),
+    ] {
+        let recorded = Recorded::tree(file).revision;
+        let first = item(&recorded, queue, 0).path;
+        let mut tree = recorded.tree.clone();
+        assert!(tree.remove(&first));
+        let moved = recorded.next(tree, recorded.info.clone(), recorded.at);
+        let plan = requeue(&moved, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
+        let Some(Step::Rename { path, .. }) = plan.steps.last() else { panic!("{file}: {:?}", plan.steps) };
+        assert_eq!(path.name(), name, "{file}");
+        assert!(codes(&plan.guards).contains(&"name_is_free"), "{file}");
+        assert_eq!(codes(&plan.effects)[0], "goes_to_head");
+    }
+}
+
+#[test]
+fn requeue_to_head_checks_mark_of_new_name() {
+    let recorded = Recorded::tree("kazoo-2.11-locking-queue").revision;
+    let queue = "/r/kazoo-2.11/lqueue";
+    let plan = requeue(&recorded, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
+    let tried: Vec<&str> = plan
+        .steps
+        .iter()
+        .filter_map(|step| match step {
+            Step::TryLock { path } => Some(path.as_str()),
+            _ => None,
+        })
+        .collect();
+    let taken = "/r/kazoo-2.11/lqueue/taken";
+    assert_eq!(tried, [format!("{taken}/entry-010-0000000002"), format!("{taken}/entry-010-0000000000")]);
+}
+
+#[test]
+fn priority_and_time_are_written_like_the_recipe() {
+    let kazoo = Recorded::tree("kazoo-2.11-queue").revision;
+    let priority = |revision: &Revision, queue: &str, priority: i32| {
+        requeue(revision, queue, 0, |requeue| requeue.priority = Some(priority))
+            .map(|plan| prefix(&plan).to_owned())
+    };
+    assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", 7).as_deref(), Ok("entry-007-"));
+    assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", 1000), Err(RefusalCode::BadRequest));
+    assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", -1), Err(RefusalCode::BadRequest));
+    let curator = Recorded::tree("curator-5.7-priority-queue").revision;
+    for (number, name) in [
+        (-3, "queue-0FFFFFFFD"),
+        (0, "queue-100000000"),
+        (1000, "queue-1000003E8"),
+        (i32::MIN, "queue-080000000"),
+    ] {
+        assert_eq!(priority(&curator, "/r/curator-5.7/pqueue", number).as_deref(), Ok(name));
+    }
+    let simple = Recorded::tree("curator-5.7-simple-queue").revision;
+    assert_eq!(priority(&simple, "/r/curator-5.7/simple-queue", 1), Err(RefusalCode::NotAllowed));
+
+    let delay = Recorded::tree("curator-5.7-delay-queue").revision;
+    let due = |time: i64| {
+        requeue(&delay, "/r/curator-5.7/dqueue", 2, |requeue| {
+            requeue.not_before = Some(Due::At(Timestamp(time)));
+        })
+        .map(|plan| prefix(&plan).to_owned())
+    };
+    assert_eq!(due(1_795_471_474_750).as_deref(), Ok("queue-|1A20A70803E|"));
+    assert_eq!(due(0), Err(RefusalCode::BadRequest));
+    let early = |revision: &Revision, queue: &str| {
+        requeue(revision, queue, 0, |requeue| requeue.not_before = Some(Due::Now)).unwrap_err()
+    };
+    assert_eq!(early(&kazoo, "/r/kazoo-2.11/queue"), RefusalCode::NotAllowed);
+    let both = requeue(&kazoo, "/r/kazoo-2.11/queue", 2, |requeue| {
+        (requeue.to, requeue.priority) = (QueueEnd::Head, Some(1));
+    });
+    assert_eq!(both, Err(RefusalCode::BadRequest));
+}
+
+fn give_back(
+    revision: &Revision,
+    queue: &str,
+    index: usize,
+    to: ReturnPosition,
+    force: bool,
+) -> Result<Plan, RefusalCode> {
+    let target = target(&item(revision, queue, index));
+    try_plan(revision, &Action::GiveBack(GiveBack { target, to, force }))
+}
+
+#[test]
+fn taken_item_is_returned_if_owner_is_gone_or_forced() {
+    for (file, queue, mark, session) in [
+        (
+            "kazoo-2.11-locking-queue",
+            "/r/kazoo-2.11/lqueue",
+            "/r/kazoo-2.11/lqueue/taken/entry-010-0000000001",
+            0x0100_0009_7ebb_004d,
+        ),
+        (
+            "curator-5.7-queue-lockpath",
+            "/r/curator-5.7/queue-locked",
+            "/r/curator-5.7/queue-locked-locks/queue-0000000000",
+            0x0100_0009_7ebb_00e4,
+        ),
+    ] {
+        let recorded = Recorded::tree(file).revision;
+        let return_item = |revision: &Revision, to, force| give_back(revision, queue, 0, to, force);
+        assert_eq!(
+            return_item(&recorded, ReturnPosition::Same, false),
+            Err(RefusalCode::OwnerAlive),
+            "{file}: no report"
+        );
+        assert_eq!(
+            give_back(&recorded, queue, 1, ReturnPosition::Same, true),
+            Err(RefusalCode::NotTaken),
+            "{file}"
+        );
+        let with_report = |connected| {
+            let mut report =
+                client_report(session, ClientInfo { connected: Some(connected), ..ClientInfo::default() });
+            report.at = recorded.at;
+            recorded.with_session_report(report.into(), recorded.at)
+        };
+        assert_eq!(
+            return_item(&with_report(true), ReturnPosition::Same, false),
+            Err(RefusalCode::OwnerAlive),
+            "{file}: the consumer is connected"
+        );
+        let plan = return_item(&with_report(false), ReturnPosition::Same, false).unwrap();
+        let item = item(&recorded, queue, 0).path;
+        assert_eq!(
+            plan.steps,
+            [
+                Step::Touch { path: at(mark), version: 0 },
+                Step::Check { path: item.clone(), version: 0 },
+                Step::Delete { path: at(mark), version: 0 },
+            ],
+            "{file}"
+        );
+        assert!(codes(&plan.guards).contains(&"owner_gone"), "{file}");
+        assert!(codes(&plan.warnings).contains(&"no_undo"), "{file}");
+        assert_eq!(plan.confirm.expected, SessionId(session).last8());
+        assert_eq!(plan.identities.len(), 2, "the item and the mark: {file}");
+
+        let forced = return_item(&with_report(true), ReturnPosition::Tail, true).unwrap();
+        let [Step::Touch { .. }, Step::Move { from, .. }, Step::Delete { .. }] = forced.steps.as_slice()
+        else {
+            panic!("{file}: {:?}", forced.steps)
+        };
+        assert_eq!(*from, item);
+        assert!(codes(&forced.warnings).contains(&"worked_on_twice"), "{file}");
+        // An old report does not count.
+        let stale = with_report(false);
+        let later = stale.next(stale.tree.clone(), stale.info.clone(), Timestamp(stale.at.0 + 60_000));
+        assert_eq!(return_item(&later, ReturnPosition::Same, false), Err(RefusalCode::OwnerAlive), "{file}");
+    }
+    let flat = Recorded::tree("curator-5.7-queue").revision;
+    assert_eq!(
+        give_back(&flat, "/r/curator-5.7/queue", 0, ReturnPosition::Same, true),
+        Err(RefusalCode::NotAllowed)
+    );
+}
+
+#[test]
+fn new_item_is_named_and_framed_like_the_recipe() {
+    let put = |file: &str, queue: &str, with: fn(&mut Put)| {
+        let mut put =
+            Put { queue: at(queue), data: Bytes(b"hi".to_vec()), priority: None, not_before: None, id: None };
+        with(&mut put);
+        try_plan(&Recorded::tree(file).revision, &Action::Put(put)).map(|plan| {
+            let Some(Step::Create { prefix, data, .. }) = plan.steps.last() else {
+                panic!("{:?}", plan.steps)
+            };
+            (prefix.as_str().to_owned(), data.0.clone())
+        })
+    };
+    let framed = b"\0\x01\0\x01\x01\0\0\0\x02hi\x02".to_vec();
+    let path = |text: &str| text.to_owned();
+    for (file, queue, with, expected) in [
+        (
+            "kazoo-2.11-queue",
+            "/r/kazoo-2.11/queue",
+            (|_| ()) as fn(&mut Put),
+            (path("/r/kazoo-2.11/queue/entry-100-"), b"hi".to_vec()),
+        ),
+        (
+            "kazoo-2.11-locking-queue",
+            "/r/kazoo-2.11/lqueue",
+            |put| put.priority = Some(5),
+            (path("/r/kazoo-2.11/lqueue/entries/entry-005-"), b"hi".to_vec()),
+        ),
+        (
+            "curator-5.7-queue",
+            "/r/curator-5.7/queue",
+            |_| (),
+            (path("/r/curator-5.7/queue/queue-"), framed.clone()),
+        ),
+        (
+            "curator-5.7-id-queue",
+            "/r/curator-5.7/idqueue",
+            |put| put.id = Some("a/b|c".into()),
+            (path("/r/curator-5.7/idqueue/queue-|a_b_c|"), framed.clone()),
+        ),
+        (
+            "curator-5.7-priority-queue",
+            "/r/curator-5.7/pqueue",
+            |put| put.priority = Some(-3),
+            (path("/r/curator-5.7/pqueue/queue-0FFFFFFFD"), framed.clone()),
+        ),
+        (
+            "curator-5.7-delay-queue",
+            "/r/curator-5.7/dqueue",
+            |put| put.not_before = Some(Due::At(Timestamp(1_795_471_474_750))),
+            (path("/r/curator-5.7/dqueue/queue-|1A20A70803E|"), framed.clone()),
+        ),
+        (
+            "curator-5.7-simple-queue",
+            "/r/curator-5.7/simple-queue",
+            |_| (),
+            (path("/r/curator-5.7/simple-queue/qn-"), b"hi".to_vec()),
+        ),
+    ] {
+        assert_eq!(put(file, queue, with), Ok(expected), "{file}");
+    }
+    assert_eq!(put("curator-5.7-id-queue", "/r/curator-5.7/idqueue", |_| ()), Err(RefusalCode::BadRequest));
+    let large =
+        put("curator-5.7-queue", "/r/curator-5.7/queue", |put| put.data.0 = vec![0; Put::MAX_DATA + 1]);
+    assert_eq!(large, Err(RefusalCode::BadRequest));
+    assert_eq!(put("curator-5.7-queue", "/r/nowhere", |_| ()), Err(RefusalCode::NoQueue));
+    // Recorded items show that the frame is Curator's own.
+    let recorded = Recorded::tree("curator-5.7-queue").revision;
+    let znode = recorded.tree.get(&at("/r/curator-5.7/queue/queue-0000000000")).unwrap();
+    assert_eq!(znode.data(), b"\0\x01\0\x01\x01\0\0\0\x08item-one\x02");
+}
+
+#[test]
+fn batch_combines_single_plans() {
+    let recorded = Recorded::tree("kazoo-2.11-queue").revision;
+    let queue = "/r/kazoo-2.11/queue";
+    let items = views::items(&recorded, &at(queue), 0, 9).unwrap();
+    let batch = |actions: Vec<Action>| try_plan(&recorded, &Action::Batch(Batch { actions }));
+    let letter = |item: &Item| Action::DeadLetter(DeadLetter { target: target(item), to: None });
+    let plan = batch(items.iter().map(letter).collect()).unwrap();
+    assert_eq!(plan.identities.len(), 3);
+    let directories = plan.steps.iter().filter(|step| matches!(step, Step::CreateDirectory { .. })).count();
+    assert_eq!((directories, plan.steps.len()), (1, 1 + 3 * 2), "the directory is created once");
+    assert_eq!(plan.subject, at(queue));
+    assert_eq!(plan.confirm.expected, "3");
+
+    let tail = |item: &Item| Action::Requeue(target(item).into());
+    assert_eq!(batch(Vec::new()), Err(RefusalCode::BadRequest));
+    assert_eq!(
+        batch(vec![tail(&items[0]), tail(&items[0])]),
+        Err(RefusalCode::BadRequest),
+        "the same item twice"
+    );
+    assert_eq!(batch(vec![tail(&items[0]), letter(&items[1])]), Err(RefusalCode::BadRequest), "two types");
+    let first = Action::Requeue(Requeue { to: QueueEnd::Head, ..target(&items[2]).into() });
+    assert_eq!(batch(vec![first]), Err(RefusalCode::BadRequest));
+    let nested = Action::Batch(Batch { actions: vec![tail(&items[0])] });
+    assert_eq!(batch(vec![nested]), Err(RefusalCode::BadRequest));
+    let mut recreated = items[1].clone();
+    recreated.czxid = Zxid(1);
+    assert_eq!(batch(vec![tail(&items[0]), tail(&recreated)]), Err(RefusalCode::Changed));
+    let many = (0..=Batch::MAX_ACTIONS).map(|_| tail(&items[0])).collect();
+    assert_eq!(batch(many), Err(RefusalCode::BadRequest));
+}
+
+#[test]
+fn likely_and_system_queues_refuse_actions() {
+    let recorded = Recorded::not_lock("clickhouse-replicated").revision;
+    let queue = "/clickhouse/task_queue/ddl";
+    let target = target(&item(&recorded, queue, 0));
+    for action in [
+        Action::Requeue(target.clone().into()),
+        Action::DeadLetter(DeadLetter { target: target.clone(), to: None }),
+        Action::GiveBack(GiveBack { target: target.clone(), to: ReturnPosition::Same, force: true }),
+        Action::Put(Put {
+            queue: at(queue),
+            data: Bytes::default(),
+            priority: None,
+            not_before: None,
+            id: None,
+        }),
+    ] {
+        assert_eq!(try_plan(&recorded, &action), Err(RefusalCode::NotAllowed), "{}", action.name());
+    }
+    assert_eq!(target.path.parent(), ZnodePath::parse(queue).ok());
+    // The server refuses this unless a rule of the policy allows it.
+    let deletion = try_plan(&recorded, &Action::DeleteTree(target)).unwrap();
+    assert!(codes(&deletion.warnings).contains(&Plan::HANDS_OFF_WARNING));
+}

@@ -1,0 +1,138 @@
+//! Trees in a short text format, for layouts without a recording.
+
+use std::sync::Arc;
+
+use zooscope_model::{Record, Revision, Tree, plan, views};
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::{
+    Action, ClusterStatus, Confidence, Lock, MemberState, RefusalCode, Stat, Target, Timestamp, ZnodePath,
+    Zxid,
+};
+
+use crate::recorded::info;
+
+/// Abbreviations of UUIDs, without and with dashes.
+const GUIDS: [(&str, &str); 4] = [
+    ("{A}", "0ce3bb870cf94763bb371e94d0ab7deb"),
+    ("{B}", "eeb9107aa40e4e47bc83510c11afbfa4"),
+    ("{a}", "129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5"),
+    ("{b}", "5c57721e-2945-4baf-9865-8b85d6bcdb89"),
+];
+
+/// The first live revision of a tree.
+#[derive(Debug)]
+pub(crate) struct LayoutTree(pub(crate) Revision);
+
+impl LayoutTree {
+    /// Parses one znode per line: `PATH @SESSION = DATA`. Without a session it is persistent. Missing parents are created.
+    pub(crate) fn tree(text: &str) -> Self {
+        let mut tree = Tree::default();
+        for (number, line) in text.lines().map(str::trim).filter(|line| !line.is_empty()).enumerate() {
+            let line = GUIDS.iter().fold(line.to_owned(), |line, (short, guid)| line.replace(short, guid));
+            let (line, data) = line.split_once(" = ").unwrap_or((&line, ""));
+            let (path, session) = line.split_once(" @").unwrap_or((line, "0"));
+            let path = ZnodePath::parse(path.trim()).unwrap();
+            let mut missing: Vec<_> = std::iter::successors(path.parent(), ZnodePath::parent)
+                .take_while(|parent| tree.get(parent).is_none())
+                .collect();
+            while let Some(parent) = missing.pop() {
+                tree.put(&parent, record(1, 0, ""));
+            }
+            let czxid = 10 + i64::try_from(number).unwrap();
+            tree.put(&path, record(czxid, session.trim().parse().unwrap(), data));
+        }
+        Self(Revision::first(info(ClusterStatus::Scanning), Timestamp(0)).next(
+            tree,
+            info(ClusterStatus::Live),
+            Timestamp(1_000),
+        ))
+    }
+
+    /// All locks with all their members, by path.
+    pub(crate) fn locks(&self) -> Vec<Lock> {
+        let paths = views::lock_paths(&self.0, "", LockSort::Path);
+        paths.iter().map(|path| views::lock(&self.0, path, usize::MAX).unwrap()).collect()
+    }
+
+    /// Checks that neither locks nor queues are recognised.
+    #[track_caller]
+    pub(crate) fn check_nothing_found(&self) {
+        assert_eq!(self.locks(), []);
+        assert_eq!(views::queue_paths(&self.0, "", QueueSort::Path), []);
+    }
+
+    /// Checks the only lock, and that it can be released only if it is certain and belongs to no other system. `members` are the
+    /// holders and the waiters: `a b | c>b` if `a` and `b` hold and `c` waits for `b`.
+    #[track_caller]
+    pub(crate) fn check_lock(&self, path: &str, recipe: &str, confidence: Confidence, members: &str) -> Lock {
+        let [lock] = self.locks().try_into().unwrap();
+        assert_eq!(views::queue_paths(&self.0, "", QueueSort::Path), []);
+        assert_eq!(lock.path.as_str(), path);
+        assert_eq!(lock.recipe.to_string(), recipe);
+        assert_eq!((lock.confidence, describe_members(&lock).as_str()), (confidence, members));
+        assert!(views::lock_because(&self.0, &lock.path).ends_with('.'));
+        assert_eq!(lock.findings.iter().filter(|finding| finding.code == "foreign_child").count(), 0);
+        if let Some(holder) = lock.holders.first() {
+            let planned = plan(&self.0, "demo", &Action::Release(Target::from(holder)));
+            let is_allowed = lock.hands_off.is_none()
+                && confidence == Confidence::Certain
+                && holder.state == MemberState::Holding;
+            assert_eq!(planned.is_ok(), is_allowed);
+            if let Err(refusal) = planned {
+                assert_eq!(refusal.code, RefusalCode::NotAllowed);
+                assert!(
+                    lock.hands_off.as_ref().is_none_or(|why| refusal.detail == *why),
+                    "{}",
+                    refusal.detail
+                );
+            }
+        }
+        lock
+    }
+
+    /// Checks the only queue, and that its items can be requeued only if it is certain and belongs to no other system.
+    #[track_caller]
+    pub(crate) fn check_queue(&self, path: &str, recipe: &str, confidence: Confidence, depth: usize) {
+        assert_eq!(self.locks(), []);
+        let [path_found] = views::queue_paths(&self.0, "", QueueSort::Path).try_into().unwrap();
+        let queue = views::queue(&self.0, &path_found).unwrap();
+        assert_eq!((path_found.as_str(), queue.recipe.to_string().as_str()), (path, recipe));
+        assert_eq!((queue.confidence, queue.depth as usize), (confidence, depth));
+        assert!(views::queue_because(&self.0, &path_found).ends_with('.'));
+        assert_eq!(queue.findings, []);
+        let items = views::items(&self.0, &path_found, 0, usize::MAX).unwrap();
+        assert_eq!(items.len(), depth);
+        let requeue = Action::Requeue(Target::from(&items[0]).into());
+        let planned = plan(&self.0, "demo", &requeue).map_err(|refusal| refusal.code);
+        if queue.hands_off.is_some() || confidence == Confidence::Likely {
+            assert_eq!(planned, Err(RefusalCode::NotAllowed));
+        } else {
+            planned.unwrap();
+        }
+    }
+}
+
+fn describe_members(lock: &Lock) -> String {
+    let short =
+        |name: &str| GUIDS.iter().fold(name.to_owned(), |name, (short, guid)| name.replace(guid, short));
+    let holders = lock.holders.iter().map(|holder| short(&holder.name));
+    let waiters = lock.waiters.iter().map(|waiter| {
+        let watched = waiter.waits_for.as_ref().map(|path| short(path.name())).unwrap_or_default();
+        format!("{}>{watched}", short(&waiter.name))
+    });
+    let (holders, waiters) = (holders.collect::<Vec<_>>(), waiters.collect::<Vec<_>>());
+    format!("{} | {}", holders.join(" "), waiters.join(" ")).trim().to_owned()
+}
+
+fn record(czxid: i64, session: i64, data: &str) -> Record {
+    let data: Arc<[u8]> = Arc::from(data.as_bytes());
+    let stat = Stat {
+        czxid: Zxid(czxid),
+        ctime: Timestamp(czxid),
+        ephemeral_owner: session,
+        data_length: i32::try_from(data.len()).unwrap(),
+        ..Stat::default()
+    };
+    Record { stat, data, readable: true }
+}

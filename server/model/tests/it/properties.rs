@@ -1,0 +1,406 @@
+//! Properties of arbitrary trees, for example: an updated catalogue equals a new one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use zooscope_model::{
+    Catalog, DifferenceKind, PutResult, Record, Revision, Tree, Znode, diff, view_content, views,
+};
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::{
+    ChildRange, ClusterStatus, Delta, LockKind, Member, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
+};
+
+use crate::fixture_tree::TestTree;
+use crate::recorded::info;
+
+const UUIDS: [&str; 3] = [
+    "0ce3bb87-0cf9-4763-bb37-1e94d0ab7deb",
+    "eeb9107a-a40e-4e47-bc83-510c11afbfa4",
+    "3e99de5a-6a44-4a37-b8a3-ffb1190076aa",
+];
+
+/// Names that identify a recipe, or a system beside them.
+const SINGLES: [&str; 19] = [
+    "ready",
+    "sentinel",
+    "leader_ack",
+    "lease_holder",
+    "party",
+    "controller",
+    "controller_epoch",
+    "leader",
+    "members",
+    "initialize",
+    "master",
+    "hbaseid",
+    "workers",
+    "tasks",
+    "rs",
+    "ActiveStandbyElectorLock",
+    "election",
+    "leader-lock",
+    "supervisors",
+];
+
+/// A name that a library creates, or another one.
+fn name() -> impl Strategy<Value = String> {
+    let numbered = (0..3_usize, -2..6_i32).prop_flat_map(|(uuid, number)| {
+        let guid = UUIDS[uuid];
+        let hex = guid.replace('-', "");
+        prop_oneof![
+            Just(format!("{hex}__lock__{number:010}")),
+            Just(format!("{hex}__rlock__{number:010}")),
+            Just(format!("_c_{guid}-lock-{number:010}")),
+            Just(format!("_c_{guid}-latch-{number:010}")),
+            Just(format!("_c_{guid}-lease-{number:010}")),
+            Just(format!("_c_{guid}-__READ__{number:010}")),
+            Just(format!("_c_{guid}-__WRIT__{number:010}")),
+            Just(format!("_c_{hex}-lock-{number:010}")),
+            Just(format!("entry-{:03}-{number:010}", number.unsigned_abs() * 50)),
+            Just(format!("queue-{number:010}")),
+            Just(format!("queue-|x{uuid}|{number:010}")),
+            Just(format!("queue-|0000138{uuid}|{number:010}")),
+            Just(format!("queue-{number:010}{:010}", uuid)),
+            Just(format!("lock-{number:010}")),
+            Just(format!("mine-lock-{number:010}")),
+            Just(format!("queue-|1A20A70803{uuid}|{number:010}")),
+            Just(format!("queue-10000000{uuid}{number:010}")),
+            Just(format!("qn-{number:010}")),
+            Just(format!("n_{number:010}")),
+            Just(format!("n-{number:010}")),
+            Just(format!("x-{uuid}-{number:010}")),
+            Just(format!("{hex}__party__")),
+            Just(format!("{hex}-2")),
+            Just(format!("lock-{hex}-{number:010}")),
+            Just(format!("read-{hex}-{number:010}")),
+            Just(format!("write-{hex}-{number:010}")),
+            Just(format!("candidate-{hex}-{number:010}")),
+            Just(format!("lease-{hex}-{number:010}")),
+            Just(format!("worker-{hex}-{number:010}")),
+            Just(format!("me-{hex}-{number:010}")),
+            Just(format!("latch-x-{number:010}")),
+            Just(format!("ex{number:010}")),
+            Just(format!("sh{number:010}")),
+            Just(format!("sem{number:010}")),
+            Just(format!("ballot{number:010}")),
+            Just(format!("message{number:010}")),
+            Just(format!("qnr-{number:010}")),
+            Just(format!("{uuid}-n{uuid}:8983_solr-n_{number:010}")),
+            Just(format!("query-{number:010}")),
+            Just(format!("leader_election-{number:010}")),
+            Just(format!("LOCK-SHARED-{number:010}")),
+            Just(format!("LOCK-EXCLUSIVE-{number:010}")),
+            Just(format!("read-{number:010}")),
+            Just(format!("write-{number:010}")),
+            Just(format!("json.info_{number:010}")),
+            Just(format!("V_{number:010}")),
+            Just(format!("urL{number:010}")),
+            Just(format!("zlock#{guid}#{number:010}")),
+            Just(format!("{number:010}")),
+            Just(format!("member_{number:010}")),
+            Just(format!("mylock_{number:010}")),
+            Just(format!("{guid}_{number:010}")),
+            Just(format!("job{number:010}")),
+            Just(format!("job{number:010}.lock")),
+            Just(guid.to_owned()),
+            Just(hex),
+        ]
+        .boxed()
+    });
+    let directory = prop_oneof![
+        Just("leases"),
+        Just("locks"),
+        Just("entries"),
+        Just("taken"),
+        Just("s"),
+        Just("s-__lock__"),
+        Just("s-locks"),
+        Just("a")
+    ];
+    let single = proptest::sample::select(&SINGLES);
+    prop_oneof![6 => numbered, 3 => directory.prop_map(str::to_owned), 2 => single.prop_map(str::to_owned), 1 => "[a-z!~é]{1,3}"]
+}
+
+pub(crate) fn path() -> impl Strategy<Value = ZnodePath> {
+    let directories = prop_oneof![
+        Just("s"),
+        Just("s-__lock__"),
+        Just("s-locks"),
+        Just("a"),
+        Just("locks"),
+        Just("leases"),
+        Just("entries"),
+        Just("taken"),
+        Just("party"),
+        Just("members"),
+        Just("rs"),
+        Just("election"),
+        Just("leader-lock"),
+    ];
+    (proptest::collection::vec(directories, 0..3), name()).prop_map(|(directories, name)| {
+        let text: String =
+            directories.iter().chain([&name.as_str()]).map(|segment| format!("/{segment}")).collect();
+        ZnodePath::parse(&text).unwrap()
+    })
+}
+
+prop_compose! {
+    fn record()(
+        czxid in 1..50_i64,
+        owner in prop_oneof![3 => 1..4_i64, 1 => Just(0_i64)],
+        data in prop_oneof![Just(b"".to_vec()), Just(b"2".to_vec()), Just(b"\x00\x01\x00\x01\x01\x00\x00\x00\x01a\x02".to_vec()), Just(vec![0x12, 0x34]), Just(vec![0xac, 0xed]), Just(b"format version: 4".to_vec()), Just(b"version: 1".to_vec()), Just(br#"{"version": 1, "holder": "h", "end": "2026-11-23T22:04:55"}"#.to_vec()), Just(b"MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=".to_vec()), Just(br#"{"uuid": "u"}"#.to_vec()), Just(br#"{"id": "i", "val": null}"#.to_vec())],
+        readable in prop_oneof![9 => Just(true), 1 => Just(false)],
+    ) -> Record {
+        let stat = Stat {
+            czxid: Zxid(czxid),
+            ctime: Timestamp(czxid),
+            ephemeral_owner: owner,
+            data_length: i32::try_from(data.len()).unwrap(),
+            ..Stat::default()
+        };
+        Record { stat, data: Arc::from(data), readable }
+    }
+}
+
+/// A change of a tree.
+#[derive(Debug, Clone)]
+pub(crate) enum Change {
+    Put(ZnodePath, Record),
+    Remove(ZnodePath),
+}
+
+pub(crate) fn change() -> impl Strategy<Value = Change> {
+    prop_oneof![
+        5 => (path(), record()).prop_map(|(path, record)| Change::Put(path, record)),
+        1 => path().prop_map(Change::Remove),
+    ]
+}
+
+pub(crate) fn directory() -> Record {
+    Record { stat: Stat { czxid: Zxid(1), ..Stat::default() }, data: Arc::from([]), readable: true }
+}
+
+pub(crate) fn apply(tree: &mut Tree, change: &Change) {
+    match change {
+        Change::Remove(path) => {
+            tree.remove(path);
+        }
+        Change::Put(path, record) => {
+            let mut missing: Vec<ZnodePath> = std::iter::successors(path.parent(), ZnodePath::parent)
+                .take_while(|parent| tree.get(parent).is_none())
+                .collect();
+            while let Some(parent) = missing.pop() {
+                assert_eq!(tree.put(&parent, directory()), PutResult::Created);
+            }
+            tree.put(path, record.clone());
+        }
+    }
+}
+
+/// Compares the stored totals of each znode with those of its children.
+pub(crate) fn assert_totals(znode: &Znode) {
+    let (mut descendants, mut bytes) = (0, u64::try_from(znode.stat().data_length).unwrap());
+    for (_, child) in znode.children() {
+        assert_totals(child);
+        descendants += child.descendants() + 1;
+        bytes += child.subtree_bytes();
+    }
+    assert_eq!((znode.descendants(), znode.subtree_bytes()), (descendants, bytes));
+}
+
+pub(crate) fn views(path: &ZnodePath) -> Vec<View> {
+    let query = String::new;
+    vec![
+        View::Status,
+        View::Overview,
+        View::Locks { query: query(), sort: LockSort::Blocked, limit: 50 },
+        View::Queues { query: query(), sort: QueueSort::Oldest, limit: 50 },
+        View::Lock { path: path.clone() },
+        View::Queue { path: path.clone(), start: 0, limit: 50 },
+        View::Children(ChildRange::first(path.clone(), 50)),
+        View::Children(ChildRange {
+            sort: ChildSort::Size,
+            around: Some("a".to_owned()),
+            values: true,
+            ..ChildRange::first(path.clone(), 2)
+        }),
+        View::Node { path: path.clone() },
+        View::Sessions { query: query(), limit: 50 },
+        View::Sessions { query: "s".to_owned(), limit: 2 },
+        View::Session { session: SessionId(1) },
+        View::Waits,
+        View::Findings { code: None, limit: 50 },
+    ]
+}
+
+/// Whether sessions are deadlocked, by simple elimination: those that can continue are removed until none can.
+fn has_deadlock(revision: &Revision) -> bool {
+    let paths = views::lock_paths(revision, "", LockSort::Path);
+    let locks: Vec<_> = paths.iter().map(|path| views::lock(revision, path, usize::MAX).unwrap()).collect();
+    let sessions =
+        |members: &[Member]| members.iter().filter_map(|member| member.session).collect::<BTreeSet<_>>();
+    let mut stuck: BTreeSet<SessionId> = locks.iter().flat_map(|lock| sessions(&lock.waiters)).collect();
+    loop {
+        let blocked = |session: &SessionId| {
+            locks.iter().filter(|lock| sessions(&lock.waiters).contains(session)).any(|lock| {
+                let holders = sessions(&lock.holders);
+                if lock.kind == LockKind::Semaphore {
+                    !holders.is_empty() && !holders.contains(session) && holders.is_subset(&stuck)
+                } else {
+                    holders.iter().any(|holder| holder != session && stuck.contains(holder))
+                }
+            })
+        };
+        let left: BTreeSet<SessionId> = stuck.iter().copied().filter(blocked).collect();
+        if left.len() == stuck.len() {
+            return !stuck.is_empty();
+        }
+        stuck = left;
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 1_500, ..ProptestConfig::default() })]
+
+    #[test]
+    fn updated_catalog_equals_new_one(batches in proptest::collection::vec(proptest::collection::vec(change(), 1..8), 1..8)) {
+        let mut tree = Tree::default();
+        let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0));
+        for batch in &batches {
+            batch.iter().for_each(|change| apply(&mut tree, change));
+            revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
+            prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, Arc::default()));
+        }
+    }
+
+    #[test]
+    fn deadlocks_equal_simple_elimination(contenders in proptest::collection::vec((0..4_usize, 1..6_i64), 0..24), semaphore in proptest::collection::vec(1..6_i64, 0..3), queued in proptest::collection::vec(1..6_i64, 0..3)) {
+        let mut zk = TestTree::default();
+        if !semaphore.is_empty() {
+            zk.semaphore("/s", &semaphore, &queued);
+        }
+        for lock in 0..4 {
+            let sessions: Vec<i64> = contenders.iter().filter(|(at, _)| *at == lock).map(|(_, session)| *session).collect();
+            zk.kazoo(&format!("/l/{lock}"), &sessions);
+        }
+        let revision = zk.revision();
+        prop_assert_eq!(!zooscope_model::deadlocks(&revision).is_empty(), has_deadlock(&revision));
+    }
+
+    #[test]
+    fn creation_order_in_tree_does_not_matter(puts in proptest::collection::btree_map(path(), record(), 0..40), seed in any::<u64>()) {
+        let mut forward = Tree::default();
+        puts.iter().for_each(|(path, record)| apply(&mut forward, &Change::Put(path.clone(), record.clone())));
+        // Parents are put first, and siblings in an order that the seed determines.
+        let mut shuffled: Vec<_> = puts.iter().collect();
+        shuffled.sort_by_key(|(path, _)| {
+            let mixed = path.as_str().bytes().fold(seed, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
+            (path.depth(), mixed)
+        });
+        let mut other = Tree::default();
+        shuffled.into_iter().for_each(|(path, record)| apply(&mut other, &Change::Put(path.clone(), record.clone())));
+        prop_assert_eq!(Catalog::of(&forward, Arc::default()), Catalog::of(&other, Arc::default()));
+    }
+
+    #[test]
+    fn next_path_follows_the_order_of_walk(puts in proptest::collection::vec((path(), record()), 0..40)) {
+        let mut tree = Tree::default();
+        puts.into_iter().for_each(|(path, record)| apply(&mut tree, &Change::Put(path, record)));
+        for (top, _) in tree.walk() {
+            let next = std::iter::successors(Some(top.clone()), |path| tree.next_path(&top, path));
+            let walked = tree.walk().map(|(path, _)| path).filter(|path| path.is_within(&top));
+            prop_assert!(next.eq(walked), "{}", top);
+        }
+    }
+
+    #[test]
+    fn diff_finds_exactly_the_changes(changes in proptest::collection::vec(change(), 0..30), later in proptest::collection::vec(change(), 0..10)) {
+        let mut before = Tree::default();
+        changes.iter().for_each(|change| apply(&mut before, change));
+        let mut after = before.clone();
+        later.iter().for_each(|change| apply(&mut after, change));
+        let differences = diff(&before, &after);
+        for (path, znode) in after.walk() {
+            let expected = match before.get(&path) {
+                None => Some(DifferenceKind::Created),
+                Some(was) if was.record() != znode.record() => Some(DifferenceKind::Changed),
+                Some(_) => None,
+            };
+            let found = differences.iter().filter(|difference| difference.path == path).map(|d| d.kind).collect::<Vec<_>>();
+            prop_assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{}", path);
+        }
+        let deleted = before.walk().filter(|(path, _)| after.get(path).is_none()).count();
+        prop_assert_eq!(differences.iter().filter(|d| d.kind == DifferenceKind::Deleted).count(), deleted);
+        assert_totals(after.root());
+    }
+
+    #[test]
+    fn deltas_reproduce_each_view(changes in proptest::collection::vec(change(), 0..40), later in proptest::collection::vec(change(), 1..10), at in path()) {
+        let mut tree = Tree::default();
+        changes.iter().for_each(|change| apply(&mut tree, change));
+        let before = Revision::first(info(ClusterStatus::Scanning), Timestamp(0)).next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
+        later.iter().for_each(|change| apply(&mut tree, change));
+        let after = before.next(tree, info(ClusterStatus::Live), Timestamp(2_000));
+        let locks = views::lock_paths(&after, "", LockSort::Path).into_iter().map(|path| View::Lock { path });
+        let queues = views::queue_paths(&after, "", QueueSort::Path).into_iter().map(|path| View::Queue { path, start: 0, limit: 1_000 });
+        for view in views(&at).into_iter().chain(locks).chain(queues) {
+            let (was, is) = (view_content(&before, &view), view_content(&after, &view));
+            let mut shown = was.clone();
+            if let Some(delta) = Delta::between(&was, &is) {
+                prop_assert!(shown.apply(delta).is_ok());
+            }
+            prop_assert_eq!(&shown, &is, "{:?}", view);
+        }
+    }
+
+    #[test]
+    fn views_of_any_tree_are_consistent(changes in proptest::collection::vec(change(), 0..40), at in path()) {
+        let mut tree = Tree::default();
+        changes.iter().for_each(|change| apply(&mut tree, change));
+        let first = Revision::first(info(ClusterStatus::Scanning), Timestamp(0));
+        let revision = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
+        for view in views(&at).iter().chain(&views(&at.parent().unwrap())) {
+            view_content(&revision, view);
+        }
+        for path in views::lock_paths(&revision, "", LockSort::Path) {
+            let lock = views::lock(&revision, &path, usize::MAX).unwrap();
+            prop_assert_eq!(lock.held_by as usize, lock.holders.len(), "holders of {}", &path);
+            prop_assert_eq!(lock.blocked as usize, lock.waiters.len(), "waiters of {}", &path);
+        }
+        for path in views::queue_paths(&revision, "", QueueSort::Path) {
+            let queue = views::queue(&revision, &path).unwrap();
+            let items = views::items(&revision, &path, 0, usize::MAX).unwrap();
+            prop_assert_eq!(queue.depth as usize, items.len(), "items of {}", &path);
+            prop_assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()), "{}", &path);
+        }
+        let ephemeral = tree.walk().filter(|(_, znode)| znode.stat().owner().is_some()).count();
+        let sessions = views::sessions(&revision, "", usize::MAX);
+        let owned: u32 = sessions.rows.iter().map(|session| session.ephemerals).sum();
+        prop_assert_eq!(owned as usize, ephemeral, "each ephemeral znode belongs to one session");
+        for session in &sessions.rows {
+            let detail = views::session(&revision, session.session);
+            prop_assert_eq!(detail.ephemerals.len(), session.ephemerals as usize);
+            prop_assert_eq!(detail.session.as_deref(), Some(session));
+        }
+        let again = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
+        for view in views(&at) {
+            prop_assert_eq!(view_content(&again, &view), view_content(&revision, &view), "the same tree has the same views");
+        }
+        let later = revision.tick(Timestamp(2_000));
+        for deadlock in later.iter().flat_map(zooscope_model::deadlocks) {
+            prop_assert!(deadlock.confirmed, "nothing changed for a second");
+            let chain = &deadlock.members;
+            prop_assert!(chain.len() > 1);
+            for (one, next) in chain.iter().zip(chain.iter().cycle().skip(1)) {
+                prop_assert_eq!(&one.waits_for, &next.holds, "each session holds the lock for which the previous one waits");
+                let lock = views::lock(&revision, &next.holds, usize::MAX).unwrap();
+                prop_assert!(lock.holders.iter().any(|holder| holder.session == Some(next.session)));
+                prop_assert!(lock.behind >= lock.blocked);
+            }
+        }
+    }
+}

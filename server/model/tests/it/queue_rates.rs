@@ -1,0 +1,128 @@
+//! The rates of queues, and the time that the model needs for one change.
+
+use std::time::{Duration, Instant};
+
+use proptest::prelude::*;
+use zooscope_model::{Revision, views};
+use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::{ClusterStatus, Declaration, Timestamp, ZnodePath};
+
+use crate::declared::{declaration, declarations};
+use crate::fixture_tree::{TestTree, at, hex};
+use crate::recorded::info;
+
+/// The number of created and of deleted items in each second.
+fn seconds() -> impl Strategy<Value = Vec<(usize, usize)>> {
+    proptest::collection::vec((0..6_usize, 0..6_usize), 2..90)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+
+    #[test]
+    fn rates_agree_with_observed_changes(seconds in seconds()) {
+        let mut zk = TestTree::default();
+        zk.create("/q/entry-100-0000000000", 0, b"job");
+        let mut now = zk.revision();
+        let start = now.at.0;
+        let (mut next, mut items) = (1_u32, std::collections::VecDeque::from([0_u32]));
+        // The observed changes of each second. The first sample shows none.
+        let mut seen: Vec<(usize, usize)> = Vec::new();
+        for (second, (come, go)) in seconds.into_iter().enumerate() {
+            for _ in 0..come {
+                zk.create(&format!("/q/entry-100-{next:010}"), 0, b"job");
+                items.push_back(next);
+                next += 1;
+            }
+            let go = go.min(items.len());
+            for number in items.drain(..go) {
+                zk.delete(&format!("/q/entry-100-{number:010}"));
+            }
+            let time = Timestamp(start + i64::try_from(second).unwrap() * 1_000);
+            now = now.next(zk.tree.clone(), info(ClusterStatus::Live), time).tick(time).unwrap();
+            seen.push(if second == 0 { (0, 0) } else { (come, go) });
+
+            let queue = views::queue(&now, &at("/q")).unwrap();
+            prop_assert_eq!(queue.depth as usize, items.len());
+            prop_assert_eq!(queue.trend.len(), second / 5 + 1);
+            if second == 0 {
+                prop_assert_eq!((queue.in_rate, queue.out_rate), (None, None));
+                continue;
+            }
+            let window = &seen[seen.len().saturating_sub(60).max(1)..];
+            let rate = |count: usize| Some((count as f64 / window.len() as f64 * 100.0).round() / 100.0);
+            let (came, went) = window.iter().fold((0, 0), |sum, seen| (sum.0 + seen.0, sum.1 + seen.1));
+            prop_assert_eq!((queue.in_rate, queue.out_rate), (rate(came), rate(went)), "after {} s", second);
+        }
+    }
+}
+
+/// A revision with a queue or a lock of this many members, and a tree in which one member was replaced.
+fn with_members(members: u32, name: impl Fn(u32) -> String, session: i64) -> (Revision, TestTree) {
+    let mut zk = TestTree::default();
+    for number in 0..members {
+        zk.create(&name(number), session * i64::from(number + 1), b"job");
+    }
+    let now = zk.revision();
+    zk.delete(&name(0));
+    zk.create(&name(members), session * i64::from(members + 1), b"job");
+    (now, zk)
+}
+
+/// The minimum time for one change, because other programs can only make it longer.
+fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
+    let once = || {
+        let start = Instant::now();
+        let next = now.next(zk.tree.clone(), info(ClusterStatus::Live), zk.now());
+        let took = start.elapsed();
+        drop(next);
+        took
+    };
+    (0..400).map(|_| once()).min().unwrap()
+}
+
+/// Without optimisation, deeper trees cost more.
+const MAX_RATIO: u32 = if cfg!(debug_assertions) { 6 } else { 3 };
+
+/// Checks that a change takes about as long with many members as with few.
+fn check_ratio(what: &str, short: &(Revision, TestTree), long: &(Revision, TestTree)) {
+    // Another program may use the processor during a whole attempt.
+    let ratios = (0..5).map(|_| min_duration(long).as_secs_f64() / min_duration(short).as_secs_f64());
+    let best = ratios.fold(f64::INFINITY, f64::min);
+    assert!(
+        best < f64::from(MAX_RATIO),
+        "one change in {what} of 100,000 costs {best:.1} times as much as in one of 100"
+    );
+}
+
+#[test]
+fn change_costs_the_same_in_long_queues() {
+    let queue = |members| with_members(members, |number| format!("/q/entry-100-{number:010}"), 0);
+    let lock = |members| with_members(members, |number| format!("/l/{}__lock__{number:010}", hex(number)), 1);
+    check_ratio("a queue", &queue(100), &queue(100_000));
+    check_ratio("a lock", &lock(100), &lock(100_000));
+}
+
+#[test]
+fn change_costs_the_same_in_long_declared_queues() {
+    let semaphore = Declaration {
+        capacity: Some(3),
+        ..declaration("slots", "/**/slots", DeclaredKind::Semaphore, r"s-(?<sequence>\d+)")
+    };
+    let ranked =
+        declaration("ranked", "/*/ranked", DeclaredKind::PriorityQueue, r"(?<priority>\d)-(?<sequence>\d+)");
+    let all = declarations([semaphore, ranked]);
+    let declared = |(now, zk): (Revision, TestTree)| {
+        let now = now.with_declarations(all.clone(), now.at);
+        (now, zk)
+    };
+    let slots = |members| declared(with_members(members, |number| format!("/a/slots/s-{number:010}"), 1));
+    let items = |members| {
+        declared(with_members(members, |number| format!("/a/ranked/{}-{number:010}", number % 10), 0))
+    };
+    let (few, many) = (slots(100), slots(100_000));
+    let lock = views::lock(&many.0, &ZnodePath::parse("/a/slots").unwrap(), 1).unwrap();
+    assert_eq!((lock.held_by, lock.blocked), (3, 99_997), "the declaration is used");
+    check_ratio("a declared semaphore", &few, &many);
+    check_ratio("a declared queue", &items(100), &items(100_000));
+}

@@ -1,0 +1,275 @@
+//! Recorded znodes show the same locks and sessions as the revision from which they were recorded.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use zooscope_model::{
+    RecordedChanges, RecordedMoment, RecordedZnode, Revision, TreeRules, view_content, views,
+};
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::{Content, Finding, FindingSubject, Queue, SessionId, Severity, View, ZnodePath};
+
+use crate::declared::{declaration, declarations};
+use crate::fixture_tree::{TestTree, at, guid, hex, watches};
+use crate::recorded::Recorded;
+use crate::restricted::ByName;
+
+type Znodes = BTreeMap<ZnodePath, RecordedZnode>;
+
+/// Checks that each znode is recorded as it was before, and updates it.
+fn apply(changes: RecordedChanges, znodes: &mut Znodes) {
+    for change in changes.znodes {
+        assert_eq!(znodes.get(&change.path), change.before.as_ref(), "{}", change.path);
+        match change.after {
+            Some(znode) => drop(znodes.insert(change.path, znode)),
+            None => drop(znodes.remove(&change.path)),
+        }
+    }
+}
+
+fn recorded_znodes(revision: &Revision) -> Znodes {
+    let mut znodes = Znodes::new();
+    apply(RecordedChanges::all(revision), &mut znodes);
+    znodes
+}
+
+fn rebuild(live: &Revision, znodes: &Znodes) -> Revision {
+    let declarations = live.declarations().clone();
+    let moment = RecordedMoment { declarations, znodes: znodes.clone(), ..RecordedMoment::default() };
+    Revision::recorded(live.info.clone(), live.at, moment)
+}
+
+fn assert_same_views(live: &Revision, znodes: &Znodes, what: &str) {
+    let rebuilt = rebuild(live, znodes);
+    let query = String::new;
+    let mut all = vec![
+        View::Locks { query: query(), sort: LockSort::Blocked, limit: 1_000 },
+        View::Waits,
+        View::Sessions { query: query(), limit: 1_000 },
+    ];
+    all.extend((1..5).map(|session| View::Session { session: SessionId(session) }));
+    let paths = views::lock_paths(live, "", LockSort::Path);
+    all.extend(paths.into_iter().map(|path| View::Lock { path }));
+    for view in all {
+        assert_eq!(view_content(&rebuilt, &view), view_content(live, &view), "{what}: {view:?}");
+    }
+}
+
+#[test]
+fn recorded_fixtures_have_the_same_views() {
+    for file in Recorded::files() {
+        let live = Recorded::named(&file).revision;
+        assert_same_views(&live, &recorded_znodes(&live), &file);
+    }
+}
+
+/// Where clients of several libraries contend. `{n}` is a number that is never used twice, `{hex}` and `{guid}` are made from it.
+const CONTENDERS: [&str; 12] = [
+    "/l/kazoo/{hex}__lock__{n}",
+    "/l/kazoo/{hex}__rlock__{n}",
+    "/l/curator/_c_{guid}-lock-{n}",
+    "/l/shared/_c_{guid}-__READ__{n}",
+    "/l/shared/_c_{guid}-__WRIT__{n}",
+    "/l/places/leases/_c_{guid}-lease-{n}",
+    "/l/places/locks/_c_{guid}-lock-{n}",
+    "/l/few/{hex}",
+    "/l/few-__lock__/{hex}__lock__{n}",
+    "/barrier/{hex}",
+    "/services/node-{hex}-a",
+    "/queue/taken/entry-100-{n}",
+];
+
+#[derive(Debug, Clone)]
+enum Step {
+    Join {
+        contender: usize,
+        session: i64,
+    },
+    /// A znode that no client of a lock creates.
+    CreateForeign,
+    OpenBarrier,
+    Leave(usize),
+    EndSession(i64),
+    Wait(i64),
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    prop_oneof![
+        8 => (0..CONTENDERS.len(), 1..5_i64).prop_map(|(contender, session)| Step::Join { contender, session }),
+        1 => Just(Step::CreateForeign),
+        1 => Just(Step::OpenBarrier),
+        5 => any::<usize>().prop_map(Step::Leave),
+        1 => (1..5_i64).prop_map(Step::EndSession),
+        1 => (1..200_i64).prop_map(Step::Wait),
+    ]
+}
+
+#[derive(Debug, Default)]
+struct Clients {
+    zk: TestTree,
+    /// The existing znodes with their sessions.
+    znodes: Vec<(String, i64)>,
+    created: u32,
+}
+
+impl Clients {
+    fn create(&mut self, path: &str, session: i64) {
+        self.created += 1;
+        let n = self.created;
+        let path = path.replace("{n}", &format!("{n:010}")).replace("{hex}", &hex(n));
+        let path = path.replace("{guid}", &guid(n));
+        self.zk.create(&path, session, format!("client {session}").as_bytes());
+        self.znodes.push((path, session));
+    }
+
+    fn take(&mut self, step: &Step) {
+        match *step {
+            Step::Join { contender, session } => self.create(CONTENDERS[contender], session),
+            Step::CreateForeign => self.create("/l/kazoo/note-{hex}", 0),
+            Step::OpenBarrier if self.znodes.iter().all(|(path, _)| path != "/barrier/ready") => {
+                self.create("/barrier/ready", 0);
+            }
+            Step::OpenBarrier => {}
+            Step::Leave(_) if self.znodes.is_empty() => {}
+            Step::Leave(index) => {
+                let (path, _) = self.znodes.remove(index % self.znodes.len());
+                self.zk.delete(&path);
+            }
+            Step::EndSession(ended) => {
+                let (own, others): (Vec<_>, Vec<_>) =
+                    self.znodes.drain(..).partition(|(_, session)| *session == ended);
+                self.znodes = others;
+                own.iter().for_each(|(path, _)| self.zk.delete(path));
+            }
+            Step::Wait(seconds) => self.zk.advance(seconds),
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
+
+    #[test]
+    fn recorded_changes_show_every_revision(steps in proptest::collection::vec(step(), 1..40)) {
+        let mut clients = Clients::default();
+        for directory in ["/l/places/leases", "/l/places/locks", "/l/few-__lock__", "/queue/entries", "/queue/taken"] {
+            clients.zk.dir(directory);
+        }
+        clients.zk.create("/l/few", 0, b"2");
+        let mut live = clients.zk.revision();
+        let mut znodes = recorded_znodes(&live);
+        for step in &steps {
+            clients.take(step);
+            let next = match step {
+                Step::Wait(_) => live.tick(clients.zk.now()),
+                _ => Some(clients.zk.after(&live)),
+            };
+            let Some(next) = next else { continue };
+            apply(RecordedChanges::between(&live, &next), &mut znodes);
+            live = next;
+            prop_assert_eq!(&znodes, &recorded_znodes(&live), "after {:?}", step);
+            assert_same_views(&live, &znodes, &format!("after {step:?}"));
+        }
+    }
+}
+
+/// The contenders that acquire when the first znode of a directory is deleted.
+fn acquired_after_first(zk: &mut TestTree, first: &str) -> Vec<String> {
+    let before = zk.revision();
+    zk.delete(first);
+    let changes = RecordedChanges::between(&before, &zk.after(&before));
+    changes.acquired.iter().map(|path| path.name().to_owned()).collect()
+}
+
+#[test]
+fn next_contenders_acquire_when_holder_leaves() {
+    let name = |kind: &str, number: u32| format!("{}__{kind}__{number:010}", hex(number + 1));
+    let mut zk = TestTree::default();
+    for (number, kind) in ["lock", "rlock", "rlock", "lock"].into_iter().enumerate() {
+        let number = u32::try_from(number).unwrap();
+        zk.ephemeral(&format!("/l/{}", name(kind, number)), i64::from(number) + 1);
+    }
+    assert_eq!(RecordedChanges::all(&zk.revision()).acquired.len(), 1, "only the writer holds");
+    let readers = [name("rlock", 1), name("rlock", 2)];
+    assert_eq!(acquired_after_first(&mut zk, &format!("/l/{}", name("lock", 0))), readers);
+    assert!(acquired_after_first(&mut zk, &format!("/l/{}", readers[0])).is_empty(), "another reader holds");
+    assert_eq!(acquired_after_first(&mut zk, &format!("/l/{}", readers[1])), [name("lock", 3)]);
+}
+
+#[test]
+fn declared_lock_is_recorded_with_its_declaration() {
+    let mut zk = TestTree::default();
+    zk.ephemeral("/jobs/b-7", 1);
+    zk.ephemeral("/jobs/a-9", 2);
+    let mutex = declaration("jobs", "/jobs", DeclaredKind::Mutex, "[a-z]-(?<sequence>[0-9]+)");
+    let live = zk.revision();
+    let live = live.with_declarations(declarations([mutex]), live.at);
+    assert_eq!(views::lock(&live, &at("/jobs"), 9).unwrap().holders[0].name, "b-7");
+    assert_same_views(&live, &recorded_znodes(&live), "declared");
+}
+
+#[test]
+fn lock_recognised_by_watches_is_recorded() {
+    let mut zk = TestTree::default();
+    let members = [1, 2].map(|number| format!("/workers/host-{number}:{number:010}"));
+    members.iter().zip([1, 2]).for_each(|(path, session)| zk.ephemeral(path, session));
+    let before = zk.revision();
+    let mut znodes = recorded_znodes(&before);
+    let report = watches(&before, "/workers", 1, &[(&members[0], &[2])]);
+    let live = before.with_session_report(Arc::new(report), before.at);
+    apply(RecordedChanges::between(&before, &live), &mut znodes);
+    let lock = |revision: &Revision| views::lock(revision, &at("/workers"), 9);
+    assert_eq!(lock(&live).unwrap().blocked, 1);
+    assert_eq!(lock(&rebuild(&live, &znodes)), lock(&live));
+}
+
+#[test]
+fn queue_sample_hides_what_a_rule_may_hide() {
+    let finding = |queue: &str| {
+        let subject = FindingSubject::Queue(at(queue));
+        Finding::new("no_consumer", Severity::Warn, subject, "Nobody takes it.".to_owned(), Vec::new())
+    };
+    let queue =
+        |path: &str| Queue { path: at(path), depth: 3, findings: vec![finding(path)], ..Queue::default() };
+    let moment =
+        RecordedMoment { queues: vec![queue("/a/jobs"), queue("/b/jobs")], ..RecordedMoment::default() };
+    let live = TestTree::default().revision();
+    let rebuilt = Arc::new(Revision::recorded(live.info.clone(), live.at, moment));
+    let Content::Overview(overview) = view_content(&rebuilt, &View::Overview) else { panic!("{rebuilt:?}") };
+    assert_eq!((overview.queues, overview.items, overview.findings.len()), (2, 6, 2));
+
+    let rules = OnlyBelow { hides: "a", is_below: false };
+    let restricted = Revision::restricted(&rebuilt, &rules, None);
+    assert_eq!(views::queue_paths(&restricted, "", QueueSort::Path), [at("/b/jobs")]);
+    let rules = ByName { masked: "a", ..ByName::default() };
+    let masked = Revision::restricted(&rebuilt, &rules, None);
+    assert_eq!(views::queue_paths(&masked, "", QueueSort::Path).len(), 2);
+}
+
+/// May hide items of all queues below one directory.
+struct OnlyBelow {
+    hides: &'static str,
+    is_below: bool,
+}
+
+impl TreeRules for OnlyBelow {
+    fn of_child(&self, name: &str) -> Option<Self> {
+        let is_below = self.is_below || name == self.hides;
+        is_below.then_some(Self { is_below, ..*self })
+    }
+
+    fn is_hidden(&self) -> bool {
+        false
+    }
+
+    fn is_masked(&self) -> bool {
+        false
+    }
+
+    fn may_hide_below(&self) -> bool {
+        self.is_below
+    }
+}

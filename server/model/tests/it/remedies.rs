@@ -1,0 +1,436 @@
+//! Remedies for the holders of locks, cures for blocked locks, and evicting sessions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use zooscope_model::{Revision, SessionReport, plan, views};
+use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
+use zooscope_protocol::{
+    Action, ClientInfo, Confidence, Lock, LockKind, MemberState, Plan, PlanMessage, Refusal, RefusalCode,
+    SessionId, Step, Target, Timestamp, ZnodePath,
+};
+
+use crate::fixture_tree::{TestTree, after_seconds, at, client_report, guid, hex, watches};
+use crate::recorded::Recorded;
+
+fn the_lock(revision: &Revision) -> Lock {
+    let paths = views::lock_paths(revision, "", LockSort::Path);
+    views::lock(revision, &paths[0], usize::MAX).unwrap()
+}
+
+fn holder_remedies(revision: &Revision, lock: &ZnodePath) -> HolderRemedies {
+    views::remedies(revision, lock).0.swap_remove(0)
+}
+
+pub(crate) fn remedy(revision: &Revision, lock: &ZnodePath, kind: RemedyKind) -> Remedy {
+    let remedies = holder_remedies(revision, lock).remedies;
+    let kinds: Vec<RemedyKind> = remedies.iter().map(|remedy| remedy.kind).collect();
+    assert_eq!(kinds, [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release], "the gentlest first");
+    remedies.into_iter().find(|remedy| remedy.kind == kind).unwrap()
+}
+
+fn target(revision: &Revision, path: &str) -> Target {
+    let stat = revision.tree.get(&at(path)).unwrap().stat();
+    Target { path: at(path), czxid: stat.czxid, version: stat.version, session: stat.owner() }
+}
+
+pub(crate) fn release(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
+    plan(revision, "c", &Action::Release(target(revision, path)))
+}
+
+pub(crate) fn evict(revision: &Revision, session: i64) -> Result<Plan, Refusal> {
+    plan(revision, "c", &Action::Evict(SessionTarget { session: SessionId(session) }))
+}
+
+pub(crate) fn codes(messages: &[PlanMessage]) -> Vec<&str> {
+    messages.iter().map(|message| message.code.as_str()).collect()
+}
+
+pub(crate) fn with(revision: &Revision, report: SessionReport) -> Revision {
+    let at = report.at;
+    revision.with_session_report(Arc::new(report), at)
+}
+
+#[test]
+fn only_listening_holders_are_asked_to_release() {
+    let revision = Recorded::tree("curator-5.7-mutex-revocable").revision;
+    let lock = the_lock(&revision);
+    let (path, holder) = (&lock.path, &lock.holders[0]);
+    let own = holder.session.unwrap().0;
+    // No server reported its watches.
+    let asked = remedy(&revision, path, RemedyKind::Revoke);
+    assert!(asked.offered && asked.why.contains("do not report their watches"), "{asked:?}");
+
+    let watched_by = |sessions: &[i64]| {
+        with(&revision, watches(&revision, path.as_str(), 5, &[(holder.path.as_str(), sessions)]))
+    };
+    let listening = watched_by(&[own, 7]);
+    let asked = remedy(&listening, path, RemedyKind::Revoke);
+    assert!(asked.offered && !asked.why.contains("cannot tell"), "{asked:?}");
+    let planned = plan(&listening, "c", &Action::Revoke(asked.target.unwrap())).unwrap();
+    assert_eq!(planned.steps, [Step::RequestRelease { path: holder.path.clone(), version: 0 }]);
+    assert_eq!(codes(&planned.warnings), [""; 0]);
+    assert_eq!(codes(&planned.effects), ["asked", "watched_for"]);
+    assert_eq!(planned.confirm.expected, path.name());
+    assert_eq!(planned.deleted_znodes().count(), 0, "a request deletes nothing");
+
+    let refused = remedy(&watched_by(&[7]), path, RemedyKind::Revoke);
+    assert_eq!((refused.offered, refused.code, refused.target), (false, Some(RefusalCode::NotAllowed), None));
+    assert!(refused.why.contains("does not watch its own znode"), "{}", refused.why);
+    // Without the reports of all servers after the lock was acquired, the holder may listen.
+    let mut partial = watches(&revision, path.as_str(), 5, &[]);
+    partial.watches.values_mut().for_each(|watches| watches.complete = false);
+    assert!(remedy(&with(&revision, partial), path, RemedyKind::Revoke).offered);
+    let early = watches(&revision, path.as_str(), -100_000, &[]);
+    assert!(remedy(&with(&revision, early), path, RemedyKind::Revoke).offered);
+
+    let waiter = plan(&listening, "c", &Action::Revoke(target(&listening, lock.waiters[0].path.as_str())));
+    assert_eq!(waiter.unwrap_err().code, RefusalCode::NotHolder);
+}
+
+#[test]
+fn revoke_is_repeated_but_never_overwrites_data() {
+    let mut zk = TestTree::default();
+    let name = |number: u32| format!("/l/_c_{}-lock-{number:010}", guid(number));
+    zk.create(&name(0), 1, b"__REVOKE__");
+    let now = zk.revision();
+    let planned = plan(&now, "c", &Action::Revoke(target(&now, &name(0)))).unwrap();
+    assert_eq!(codes(&planned.warnings), ["listener_unknown", "asked_before"]);
+
+    let mut zk = TestTree::default();
+    zk.create(&name(0), 1, b"10.0.0.7");
+    let now = zk.revision();
+    let refused = plan(&now, "c", &Action::Revoke(target(&now, &name(0)))).unwrap_err();
+    assert!(refused.detail.contains("has data"), "{}", refused.detail);
+}
+
+#[test]
+fn only_curator_mutexes_can_be_revoked() {
+    for file in [
+        "curator-5.7-leader-latch",
+        "curator-5.7-leader-selector",
+        "curator-5.7-semaphore",
+        "curator-5.7-semaphore-mutex",
+        "kazoo-2.11-lock",
+        "kazoo-2.11-rwlock",
+        "kazoo-2.11-semaphore",
+        "kazoo-2.11-nonblocking-lease",
+        "go-zookeeper-lock",
+        "zk-recipes-write-lock",
+        "rust-zookeeper-client-curator-latch",
+    ] {
+        let revision = Recorded::tree(file).revision;
+        let lock = the_lock(&revision);
+        let asked = remedy(&revision, &lock.path, RemedyKind::Revoke);
+        assert_eq!((asked.offered, asked.code), (false, Some(RefusalCode::NotAllowed)), "{file}");
+    }
+    let latch = the_lock(&Recorded::tree("curator-5.7-leader-latch").revision).path;
+    let why = remedy(&Recorded::tree("curator-5.7-leader-latch").revision, &latch, RemedyKind::Revoke).why;
+    assert!(why.contains("would then never lead"), "{why}");
+}
+
+#[test]
+fn stop_remedy_shows_client_and_ephemerals() {
+    let mut zk = TestTree::default();
+    zk.curator("/l", &[1, 2]);
+    zk.ephemeral("/elsewhere/a", 1);
+    let now = zk.revision();
+    let stop = remedy(&now, &at("/l"), RemedyKind::Stop);
+    assert!(stop.offered && stop.why.contains("No server reports"), "{}", stop.why);
+    assert_eq!((stop.ephemerals, stop.client.clone()), (2, None));
+
+    let connected = ClientInfo {
+        client: Some("10.2.0.7:51234".into()),
+        server: Some("zk1:2181".into()),
+        timeout_ms: Some(4_000),
+        expires: Some(Timestamp(now.at.0 + 3_000)),
+        connected: Some(true),
+        ..ClientInfo::default()
+    };
+    let stop = remedy(&with(&now, client_report(1, connected.clone())), &at("/l"), RemedyKind::Stop);
+    assert_eq!((stop.client.as_deref(), stop.server.as_deref()), (Some("10.2.0.7:51234"), Some("zk1:2181")));
+    assert_eq!(stop.expires, None, "the session of a connected client does not expire");
+    assert!(stop.why.contains("10.2.0.7:51234") && stop.why.contains("4 s"), "{}", stop.why);
+
+    let lost = ClientInfo { client: None, server: None, connected: Some(false), ..connected };
+    let stop = remedy(&with(&now, client_report(1, lost.clone())), &at("/l"), RemedyKind::Stop);
+    assert_eq!(stop.expires, lost.expires);
+    assert!(stop.why.contains("Waiting may be enough"), "{}", stop.why);
+
+    let revision = Recorded::tree("kazoo-2.11-lock-nonephemeral").revision;
+    let stop = remedy(&revision, &the_lock(&revision).path, RemedyKind::Stop);
+    assert_eq!((stop.offered, stop.code), (false, Some(RefusalCode::NotAllowed)));
+}
+
+#[test]
+fn release_warnings_describe_each_library() {
+    for (file, belief, later) in [
+        ("kazoo-2.11-lock", "(`is_acquired`)", "new holder keeps the lock"),
+        ("kazoo-2.11-election", "(`is_acquired`)", "leader's function of an Election keeps running"),
+        ("kazoo-2.11-rwlock", "(`is_acquired`)", "new holder keeps the lock"),
+        ("kazoo-2.11-semaphore", "it has its lease", "no other lease is affected"),
+        ("curator-5.7-mutex", "(`isAcquiredInThisProcess`)", "new holder keeps the lock"),
+        ("curator-5.7-rwlock", "(`isAcquiredInThisProcess`)", "new holder keeps the lock"),
+        ("curator-5.7-semaphore", "treats its lease as valid", "`Lease.getData` fails"),
+        ("curator-5.7-leader-latch", "(`hasLeadership`)", "new leader keeps leading"),
+        ("curator-5.7-leader-selector", "(`isAcquiredInThisProcess`)", "`takeLeadership`"),
+        ("go-zookeeper-lock", "as if it held", "ErrDeadlock"),
+        ("zk-recipes-write-lock", "(`isOwner`)", "new holder keeps the lock"),
+        ("rust-zookeeper-client-curator-lock", "Curator still reports", "guarded writes"),
+    ] {
+        let revision = Recorded::tree(file).revision;
+        let holder = &the_lock(&revision).holders[0];
+        let planned = release(&revision, holder.path.as_str()).unwrap();
+        // No server reported its watches.
+        let expected = ["old_holder_not_told", "no_undo", "holder_unchecked"];
+        assert_eq!(codes(&planned.warnings), expected, "{file}");
+        assert!(planned.warnings[0].sentence.contains(belief), "{file}: {}", planned.warnings[0].sentence);
+        let effect = planned.effects.iter().find(|message| message.code == "old_release").unwrap();
+        assert!(effect.sentence.contains(later), "{file}: {}", effect.sentence);
+    }
+}
+
+#[test]
+fn non_holders_are_refused_with_reason() {
+    let refused = |file: &str, path: &str| {
+        let revision = Recorded::tree(file).revision;
+        release(&revision, path).map(|plan| plan.steps).unwrap_err().detail
+    };
+    let waiter = |file: &str| {
+        let revision = Recorded::tree(file).revision;
+        let waiter = the_lock(&revision).waiters.pop().unwrap();
+        release(&revision, waiter.path.as_str()).unwrap_err().detail
+    };
+    for (detail, expected) in [
+        (waiter("go-zookeeper-lock"), "phantom holder"),
+        (waiter("zk-recipes-write-lock"), "hangs forever"),
+        (waiter("kazoo-2.11-lock"), "queues again at the tail"),
+        (waiter("curator-5.7-mutex"), "retry policy"),
+        (waiter("curator-5.7-leader-latch"), "joins again at the tail"),
+        (waiter("zk-recipes-election"), "never leads"),
+        (waiter("kazoo-2.11-semaphore"), "inner lock"),
+        (
+            refused("kazoo-2.11-double-barrier-ready", "/r/kazoo-2.11/double-barrier/ready"),
+            "shows the participants",
+        ),
+        (refused("curator-5.7-semaphore-wedged", "/r/curator-5.7/wedge/leases"), "directory"),
+        (refused("curator-5.7-semaphore-wedged", "/r/curator-5.7/wedge/locks"), "directory"),
+        (refused("kazoo-2.11-lock", "/r/kazoo-2.11/lock"), "directory"),
+        (refused("kazoo-2.11-locking-queue", "/r/kazoo-2.11/lqueue/taken"), "directory"),
+        (refused("curator-5.7-group-member", "/r/curator-5.7/group/member-A"), "create it again"),
+    ] {
+        assert!(detail.contains(expected), "{expected}: {detail}");
+    }
+    // A foreign child that would become the holder.
+    let mut zk = TestTree::default();
+    zk.curator("/l", &[1, 2]);
+    zk.dir("/l/0-note");
+    let now = zk.revision();
+    let holder = views::lock(&now, &at("/l"), 1).unwrap().holders.remove(0);
+    let detail = release(&now, holder.path.as_str()).unwrap_err().detail;
+    assert!(detail.contains("`0-note` is in this lock"), "{detail}");
+    assert_eq!(release(&now, "/l/0-note").unwrap_err().code, RefusalCode::NoLock);
+}
+
+#[test]
+fn likely_and_system_locks_have_no_remedies() {
+    for file in Recorded::files() {
+        let revision = Recorded::named(&file).revision;
+        for path in views::lock_paths(&revision, "", LockSort::Path) {
+            let lock = views::lock(&revision, &path, usize::MAX).unwrap();
+            let (remedies, cures) = views::remedies(&revision, &path);
+            assert_eq!(cures, [], "{file}: no lock is blocked");
+            let holders: BTreeSet<&ZnodePath> = lock.holders.iter().map(|holder| &holder.path).collect();
+            assert_eq!(
+                remedies.iter().map(|holder| &holder.path).collect::<BTreeSet<_>>(),
+                holders,
+                "{file}"
+            );
+            let is_refused = lock.confidence == Confidence::Likely
+                || lock.hands_off.is_some()
+                || lock.kind == LockKind::Group;
+            for remedy in remedies.iter().flat_map(|holder| &holder.remedies) {
+                assert!(remedy.why.ends_with('.') || !remedy.offered, "{file}: {}", remedy.why);
+                assert_eq!(remedy.offered, remedy.code.is_none(), "{file}");
+                if remedy.kind == RemedyKind::Release {
+                    assert_eq!(remedy.offered, !is_refused, "{file} {path}: {}", remedy.why);
+                    assert_eq!(remedy.target.is_some(), remedy.offered);
+                }
+                assert!(remedy.kind != RemedyKind::Revoke || !is_refused || !remedy.offered, "{file}");
+            }
+        }
+    }
+}
+
+#[test]
+fn evict_releases_all_locks_of_session() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/a/one", &[1, 2]);
+    zk.kazoo("/a/two", &[1]);
+    zk.curator("/a/three", &[1, 3, 1]);
+    zk.semaphore("/a/four", &[1, 1, 4], &[5, 6, 7]);
+    zk.kazoo("/a/five", &[8, 1]);
+    zk.ephemeral("/a/six/lock-0000000001", 1);
+    zk.ephemeral("/a/other", 1);
+    let now = zk.revision();
+    let planned = evict(&now, 1).unwrap();
+    assert_eq!(planned.subject, at("/a/four"));
+    let deleted: BTreeSet<&str> = planned
+        .deleted_znodes()
+        .map(|znode| znode.path.parent().unwrap())
+        .map(|path| match path.as_str() {
+            "/a/one" => "one",
+            "/a/two" => "two",
+            "/a/three" => "three",
+            "/a/four" => "four",
+            other => panic!("{other}"),
+        })
+        .collect();
+    assert_eq!(deleted.len(), 4);
+    assert_eq!(planned.deleted_znodes().count(), 5, "two leases, and only the first contender of `three`");
+    assert!(planned.identities.iter().all(|znode| znode.session == Some(SessionId(1))));
+    let pins = planned.steps.iter().filter(|step| matches!(step, Step::Pin { .. })).count();
+    let touches = planned.steps.iter().filter(|step| matches!(step, Step::Touch { .. })).count();
+    assert_eq!((pins, touches), (2, 2));
+    let first_delete = planned.steps.iter().position(|step| matches!(step, Step::Delete { .. })).unwrap();
+    assert_eq!(first_delete, 4, "the pins precede the transaction");
+    // A likely lock is excluded.
+    let [excluded] = planned.excluded.as_slice() else { panic!("{:?}", planned.excluded) };
+    assert_eq!((excluded.path.as_str(), excluded.code), ("/a/six/lock-0000000001", RefusalCode::NotAllowed));
+    assert!(codes(&planned.warnings).contains(&"left_alone"));
+    let next = |lock: &str| {
+        let here =
+            planned.effects.iter().filter(|message| message.sentence.starts_with(&format!("At `/a/{lock}`")));
+        here.filter(|message| message.code != "old_release")
+            .map(|message| message.code.as_str())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(next("one"), ["next_holder"]);
+    assert_eq!(next("two"), ["nobody_waits"]);
+    assert_eq!(next("three"), ["next_holder", "still_waiting"]);
+    assert_eq!(next("four"), ["next_holder", "next_holder", "still_waiting"]);
+    assert_eq!(planned.confirm.expected, SessionId(1).last8());
+
+    assert_eq!(evict(&now, 9).unwrap_err().code, RefusalCode::NotHolder);
+    assert_eq!(evict(&now, 6).unwrap_err().code, RefusalCode::NotHolder, "the session only waits");
+    // The session has released a lock, so the plan differs.
+    zk.delete(planned.identities[0].path.as_str());
+    let after = evict(&zk.after(&now), 1).unwrap();
+    assert_ne!(after.digest, planned.digest);
+}
+
+#[test]
+fn evict_beyond_one_transaction_is_refused() {
+    let mut zk = TestTree::default();
+    for lock in 0..1_001 {
+        zk.curator(&format!("/many/{lock:04}"), &[1]);
+    }
+    let refused = evict(&zk.revision(), 1).unwrap_err();
+    assert_eq!(refused.code, RefusalCode::DataTooLarge);
+    assert!(refused.detail.contains("1001"), "{}", refused.detail);
+    let mut zk = TestTree::default();
+    let long = "x".repeat(2_000);
+    for lock in 0..600 {
+        zk.curator(&format!("/many/{lock:04}{long}"), &[1]);
+    }
+    assert_eq!(evict(&zk.revision(), 1).unwrap_err().code, RefusalCode::DataTooLarge);
+}
+
+#[test]
+fn wedged_semaphore_is_cured_by_pending_lease() {
+    let revision = Recorded::tree("curator-5.7-semaphore-wedged").revision;
+    let lock = the_lock(&revision).path;
+    let pending = the_lock(&revision).waiters.remove(0);
+    assert_eq!(pending.state, MemberState::Pending);
+    let cure =
+        |revision: &Revision| plan(revision, "c", &Action::Cure(target(revision, pending.path.as_str())));
+    assert_eq!(cure(&revision).unwrap_err().code, RefusalCode::NotAllowed, "the lease may still be granted");
+    let now = after_seconds(revision, 125);
+    let (_, cures) = views::remedies(&now, &lock);
+    let [offered] = cures.as_slice() else { panic!("{cures:?}") };
+    assert!(offered.offered && offered.kind == RemedyKind::Cure);
+    assert_eq!(offered.target.as_ref().unwrap().path, pending.path);
+    let planned = cure(&now).unwrap();
+    assert_eq!(planned.steps, [Step::Delete { path: pending.path.clone(), version: 0 }]);
+    assert_eq!(codes(&planned.effects), ["counts_again", "queues_again"]);
+    // The supposed holder may also be pending.
+    let holder = the_lock(&now).holders.remove(0);
+    let planned = release(&now, holder.path.as_str()).unwrap();
+    assert!(codes(&planned.warnings).contains(&"cure_first"), "{:?}", planned.warnings);
+    assert_eq!(
+        plan(&now, "c", &Action::Cure(target(&now, holder.path.as_str()))).unwrap_err().code,
+        RefusalCode::NotAllowed
+    );
+    assert_eq!(release(&now, pending.path.as_str()).unwrap_err().code, RefusalCode::NotHolder);
+}
+
+#[test]
+fn stuck_kazoo_reader_is_cured_by_later_writer() {
+    let mut zk = TestTree::default();
+    let name = |kind: &str, number: u32| format!("/l/{}__{kind}__{number:010}", hex(number + 1));
+    zk.ephemeral(&name("rlock", 1), 2);
+    zk.ephemeral(&name("lock", 2), 3);
+    let (reader, writer) = (name("rlock", 1), name("lock", 2));
+    let now = zk.revision();
+    let with_reports = |watched: &[(&str, &[i64])]| {
+        let first = with(&now, watches(&now, "/l", 2, watched));
+        with(&first, watches(&now, "/l", 5, watched))
+    };
+    let healthy = with_reports(&[(&reader, &[3])]);
+    assert_eq!(views::remedies(&healthy, &at("/l")).1, []);
+    assert_eq!(
+        plan(&healthy, "c", &Action::Cure(target(&now, &writer))).unwrap_err().code,
+        RefusalCode::NotAllowed
+    );
+
+    let stuck = with_reports(&[(&reader, &[3]), (&writer, &[2])]);
+    let found = views::findings(&stuck, Some("watches_later"), 9).rows;
+    assert_eq!(found[0].members, [at(&reader), at(&writer)], "{found:?}");
+    let (_, cures) = views::remedies(&stuck, &at("/l"));
+    assert_eq!(cures[0].target, Some(target(&now, &writer)));
+    let planned = plan(&stuck, "c", &Action::Cure(target(&now, &writer))).unwrap();
+    assert!(
+        matches!(planned.steps.as_slice(), [Step::Pin { .. }, Step::Delete { path, .. }] if path.as_str() == writer)
+    );
+    assert_eq!(codes(&planned.effects), ["reader_goes_on", "queues_again"]);
+    assert_eq!(
+        plan(&stuck, "c", &Action::Cure(target(&now, &reader))).unwrap_err().code,
+        RefusalCode::NotAllowed
+    );
+    // The session may watch the writer because of its other contender.
+    zk.ephemeral(&name("lock", 3), 2);
+    let several = zk.after(&now);
+    let first = with(&several, watches(&several, "/l", 2, &[(&writer, &[2])]));
+    let several = with(&first, watches(&several, "/l", 5, &[(&writer, &[2])]));
+    assert_eq!(views::remedies(&several, &at("/l")).1, []);
+}
+
+#[test]
+fn readers_after_released_writer_acquire_together() {
+    let mut zk = TestTree::default();
+    let name = |kind: &str, number: u32| format!("/l/{}__{kind}__{number:010}", hex(number + 1));
+    zk.ephemeral(&name("lock", 0), 1);
+    for number in 1..=5 {
+        zk.ephemeral(&name("rlock", number), i64::from(number) + 1);
+    }
+    zk.ephemeral(&name("lock", 6), 7);
+    let now = zk.revision();
+    let planned = release(&now, &name("lock", 0)).unwrap();
+    let effects = codes(&planned.effects);
+    assert_eq!(
+        effects,
+        [
+            "next_holder",
+            "next_holder",
+            "next_holder",
+            "more_next_holders",
+            "still_waiting",
+            "old_release",
+            "session_lives"
+        ]
+    );
+    assert!(planned.effects[3].sentence.starts_with("2 more"));
+    assert!(planned.effects[4].sentence.starts_with("1 client"));
+}

@@ -1,0 +1,114 @@
+//! Revisions that are restricted by rules.
+
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use zooscope_model::{Revision, Tree, TreeRules, view_content, views};
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
+
+use crate::fixture_tree::{TestTree, at};
+use crate::properties::{apply, assert_totals, change, path, views};
+use crate::recorded::info;
+
+/// Hides znodes whose name contains `hidden`, and masks znodes named `masked` with everything below them.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ByName<'a> {
+    pub(crate) hidden: &'a str,
+    pub(crate) masked: &'a str,
+    pub(crate) is_hidden: bool,
+    pub(crate) is_masked: bool,
+}
+
+impl TreeRules for ByName<'_> {
+    fn of_child(&self, name: &str) -> Option<Self> {
+        let is_hidden = !self.hidden.is_empty() && name.contains(self.hidden);
+        Some(Self { is_hidden, is_masked: self.is_masked || name == self.masked, ..*self })
+    }
+
+    fn is_hidden(&self) -> bool {
+        self.is_hidden
+    }
+
+    fn is_masked(&self) -> bool {
+        self.is_masked
+    }
+
+    fn may_hide_below(&self) -> bool {
+        !self.hidden.is_empty()
+    }
+}
+
+fn live(before: &Revision, tree: &Tree) -> Arc<Revision> {
+    Arc::new(before.next(tree.clone(), info(ClusterStatus::Live), Timestamp(before.at.0 + 1_000)))
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+
+    #[test]
+    fn updated_restricted_revision_equals_new_one(
+        batches in proptest::collection::vec(proptest::collection::vec(change(), 1..12), 1..6),
+        hidden in prop_oneof![Just("s"), Just("leases"), Just("-lock-"), Just("0000000001")],
+        masked in prop_oneof![Just("a"), Just("s"), Just("locks")],
+        at in path(),
+    ) {
+        let rules = ByName { hidden, masked, ..ByName::default() };
+        let mut tree = Tree::default();
+        let mut full = Arc::new(Revision::first(info(ClusterStatus::Scanning), Timestamp(0)));
+        let mut restricted = Revision::restricted(&full, &rules, None);
+        for batch in &batches {
+            batch.iter().for_each(|change| apply(&mut tree, change));
+            full = live(&full, &tree);
+            restricted = Revision::restricted(&full, &rules, Some(&restricted));
+            let expected = Revision::restricted(&full, &rules, None);
+            for view in views(&at) {
+                prop_assert_eq!(view_content(&restricted, &view), view_content(&expected, &view), "{:?}", view);
+            }
+            let is_hidden = |path: &ZnodePath| path.segments().any(|name| name.contains(hidden));
+            let visible: Vec<_> = full.tree.walk().filter(|(path, _)| !is_hidden(path)).collect();
+            prop_assert_eq!(restricted.tree.len(), visible.len() as u64);
+            assert_totals(restricted.tree.root());
+            for ((path, znode), (original_path, original)) in restricted.tree.walk().zip(visible) {
+                prop_assert_eq!(&path, &original_path);
+                let is_masked = path.segments().any(|name| name == masked);
+                prop_assert_eq!(znode.data(), if is_masked { b"" } else { original.data() }, "{}", path);
+                if znode.child_count() != original.child_count() {
+                    prop_assert_eq!(znode.stat().num_children as usize, znode.child_count());
+                }
+            }
+            for path in views::lock_paths(&restricted, "", LockSort::Path) {
+                prop_assert!(!is_hidden(&path), "{}", path);
+            }
+        }
+    }
+}
+
+#[test]
+fn hidden_or_masked_holder_still_holds() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2, 3]);
+    let full = Arc::new(zk.revision());
+    let lock = views::lock(&full, &at("/l"), 10).unwrap();
+    let rules = ByName { hidden: &lock.holders[0].name, ..ByName::default() };
+    let restricted = Revision::restricted(&full, &rules, None);
+    let visible = views::lock(&restricted, &at("/l"), 10).unwrap();
+    assert_eq!((visible.holders.len(), visible.waiters.len()), (0, 2), "the second contender still waits");
+    assert_eq!(visible.waiters[0].waits_for, None);
+    let masked = Revision::restricted(&full, &ByName { masked: "l", ..ByName::default() }, None);
+    let masked = views::lock(&masked, &at("/l"), 10).unwrap();
+    assert_eq!(masked.holders[0].path, lock.holders[0].path);
+}
+
+#[test]
+fn unrestricted_subtrees_are_shared() {
+    let mut zk = TestTree::default();
+    zk.create("/open/a", 0, b"x");
+    zk.create("/secret/b", 0, b"x");
+    let rules = ByName { hidden: "secret", ..ByName::default() };
+    let visible = zk.tree.restricted(&rules, None);
+    let child = |tree: &Tree| std::ptr::from_ref(tree.get(&at("/open")).unwrap());
+    assert_eq!(child(&visible), child(&zk.tree));
+    let open = ByName { hidden: "nothing", ..ByName::default() };
+    assert!(zk.tree.restricted(&open, None).is_same(&zk.tree));
+}

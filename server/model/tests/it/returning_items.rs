@@ -1,0 +1,221 @@
+//! Items that keep coming back: their findings, and actions that follow them.
+
+use zooscope_model::{Revision, is_item_away, is_item_free, plan_following};
+use zooscope_protocol::action::{DeadLetter, QueueEnd, Requeue};
+use zooscope_protocol::{Action, Plan, RefusalCode, Severity, Step, Target, Timestamp};
+
+use crate::findings::{expect, find, findings};
+use crate::fixture_tree::{TestTree, after_seconds, at};
+use crate::item_plans::{item, target, try_plan};
+
+const CODE: &str = "poison_loop";
+
+/// A Curator queue with one item, whose consumer fails once a second.
+struct FailingQueue {
+    zk: TestTree,
+    now: Revision,
+    number: u32,
+}
+
+impl FailingQueue {
+    fn new(data: &[u8]) -> Self {
+        let mut zk = TestTree::default();
+        zk.create("/q/queue-0000000000", 0, &framed(data));
+        let now = zk.revision();
+        Self { zk, now, number: 0 }
+    }
+
+    fn next(&mut self) {
+        self.now = self.zk.after(&self.now);
+    }
+
+    /// The consumer deletes the item and creates a new one, in one transaction.
+    fn requeue(&mut self, data: &[u8]) {
+        self.zk.delete(&self.path());
+        self.number += 1;
+        self.zk.create(&self.path(), 0, &framed(data));
+        self.next();
+    }
+
+    fn path(&self) -> String {
+        format!("/q/queue-{:010}", self.number)
+    }
+
+    fn target(&self) -> Target {
+        target(&item(&self.now, "/q", 0))
+    }
+}
+
+fn framed(data: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(data.len()).unwrap().to_be_bytes();
+    [&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat()
+}
+
+fn try_plan_following(now: &Revision, action: &Action) -> Result<Plan, RefusalCode> {
+    plan_following(now, "demo", action).map_err(|refusal| refusal.code)
+}
+
+#[test]
+fn requeued_item_is_reported_after_five_returns() {
+    let mut queue = FailingQueue::new(b"poison");
+    for _ in 0..4 {
+        queue.requeue(b"poison");
+    }
+    assert_eq!(find(&queue.now, CODE), None);
+    queue.requeue(b"poison");
+    let finding = expect(&queue.now, CODE);
+    assert_eq!((finding.severity, &finding.members), (Severity::Warn, &vec![at(&queue.path())]));
+    assert!(finding.sentence.contains("likely"), "{}", finding.sentence);
+    assert_eq!(find(&after_seconds(queue.now, 700), CODE), None, "its last return is too old");
+}
+
+#[test]
+fn items_with_other_or_trivial_data_do_not_return() {
+    let data: [fn(u32) -> String; 3] =
+        [|_| String::new(), |_| "ab".to_owned(), |round| format!("job {round}")];
+    for data in data {
+        let mut queue = FailingQueue::new(data(0).as_bytes());
+        for round in 1..20 {
+            queue.requeue(data(round).as_bytes());
+        }
+        assert_eq!(find(&queue.now, CODE), None, "{}", data(0));
+    }
+}
+
+#[test]
+fn equal_items_at_the_same_time_do_not_return() {
+    let mut queue = FailingQueue::new(b"heartbeat");
+    queue.zk.create("/q/queue-0000000001", 0, &framed(b"heartbeat"));
+    queue.next();
+    for number in 2..40 {
+        queue.zk.delete(&format!("/q/queue-{:010}", number - 2));
+        queue.next();
+        queue.zk.create(&format!("/q/queue-{number:010}"), 0, &framed(b"heartbeat"));
+        queue.next();
+        assert_eq!(find(&queue.now, CODE), None);
+    }
+}
+
+#[test]
+fn slowly_returning_data_may_be_produced() {
+    let mut queue = FailingQueue::new(b"refresh");
+    for _ in 0..6 {
+        queue.zk.delete(&queue.path());
+        queue.next();
+        queue.number += 1;
+        queue.zk.create(&queue.path(), 0, &framed(b"refresh"));
+        queue.next();
+    }
+    assert_eq!(expect(&queue.now, CODE).severity, Severity::Info);
+}
+
+#[test]
+fn item_is_recognised_in_a_busy_queue() {
+    let mut queue = FailingQueue::new(b"poison");
+    for round in 0..6 {
+        for other in 0..50 {
+            let path = format!("/q/queue-{:010}", 1_000 + round * 50 + other);
+            queue.zk.create(&path, 0, &framed(format!("job {round} {other}").as_bytes()));
+            queue.next();
+            queue.zk.delete(&path);
+            queue.next();
+        }
+        queue.requeue(b"poison");
+    }
+    assert_eq!(expect(&queue.now, CODE).members, [at(&queue.path())]);
+}
+
+#[test]
+fn repeatedly_returned_entry_is_reported() {
+    let mut zk = TestTree::default();
+    (0..2).for_each(|number| zk.create(&format!("/q/entries/entry-100-{number:010}"), 0, b""));
+    let mut now = zk.revision();
+    let mark = "/q/taken/entry-100-0000000000";
+    for round in 0..5 {
+        assert_eq!(find(&now, CODE), None, "{round}");
+        zk.ephemeral(mark, 7);
+        now = zk.after(&now);
+        zk.delete(mark);
+        now = zk.after(&now);
+    }
+    let finding = expect(&now, CODE);
+    assert_eq!(finding.severity, Severity::Warn);
+    assert_eq!(finding.members, [at("/q/entries/entry-100-0000000000")]);
+    assert!(finding.sentence.contains("at least 5 times"), "{}", finding.sentence);
+    // An action on it waits until it is free. One on another taken item is refused.
+    zk.ephemeral(mark, 7);
+    zk.ephemeral("/q/taken/entry-100-0000000001", 8);
+    now = zk.after(&now);
+    let actions = [0, 1].map(|index| Action::Requeue(target(&item(&now, "/q", index)).into()));
+    assert_eq!(try_plan_following(&now, &actions[1]), Err(RefusalCode::Taken));
+    assert_eq!((is_item_free(&now, &actions[0]), is_item_free(&now, &actions[1])), (Some(false), None));
+    let plan = try_plan_following(&now, &actions[0]).unwrap();
+    assert!(matches!(&plan.steps[0], Step::TryLock { path } if *path == at(mark)), "{:?}", plan.steps);
+    assert_eq!(try_plan(&now, &actions[0]), Err(RefusalCode::Taken), "without following it");
+    zk.delete(mark);
+    now = zk.after(&now);
+    assert_eq!(is_item_free(&now, &actions[0]), Some(true));
+    // The consumer finishes the item.
+    zk.delete("/q/entries/entry-100-0000000000");
+    now = zk.after(&now);
+    assert_eq!((find(&now, CODE), is_item_free(&now, &actions[0])), (None, None));
+}
+
+#[test]
+fn action_follows_item_to_current_znode() {
+    let mut queue = FailingQueue::new(b"poison");
+    for _ in 0..6 {
+        queue.requeue(b"poison");
+    }
+    let seen = queue.target();
+    let actions = [
+        Action::Requeue(seen.clone().into()),
+        Action::DeadLetter(DeadLetter { target: seen.clone(), to: None }),
+        Action::Delete(seen.clone()),
+    ];
+    let before = actions.clone().map(|action| try_plan_following(&queue.now, &action).unwrap());
+    queue.requeue(b"poison");
+    for (action, before) in actions.iter().zip(&before) {
+        assert_eq!(try_plan(&queue.now, action), Err(RefusalCode::Changed), "without following it");
+        let now = try_plan_following(&queue.now, action).unwrap();
+        assert_eq!(now.digest, before.digest, "the reviewed plan is still valid");
+        assert_eq!(now.identities[0].target(), queue.target());
+        assert!(now.deleted_znodes().any(|znode| znode.path == at(&queue.path())));
+        assert!(now.follows_item_data());
+    }
+    let other = Action::Requeue(Requeue { to: QueueEnd::Head, ..seen.clone().into() });
+    assert_ne!(try_plan_following(&queue.now, &other).map(|plan| plan.digest), Ok(before[0].digest.clone()));
+    // The item has no znode now.
+    queue.zk.delete(&queue.path());
+    queue.next();
+    assert!(is_item_away(&queue.now, &actions[0]));
+    assert_eq!(try_plan_following(&queue.now, &actions[0]), Err(RefusalCode::Taken));
+    // A new item with other data is not the same item.
+    queue.number += 1;
+    queue.zk.create(&queue.path(), 0, &framed(b"another"));
+    queue.next();
+    assert_eq!(try_plan_following(&queue.now, &actions[0]), Err(RefusalCode::Taken));
+    queue.now = queue.now.tick(Timestamp(queue.now.at.0 + 60_000)).unwrap();
+    assert_eq!(
+        try_plan_following(&queue.now, &actions[0]),
+        Err(RefusalCode::Changed),
+        "the item does not return any more"
+    );
+}
+
+#[test]
+fn long_taken_item_is_reported_with_consumer() {
+    let mut zk = TestTree::default();
+    for number in 0..30 {
+        zk.create(&format!("/q/entries/entry-100-{number:010}"), 0, b"job");
+    }
+    zk.ephemeral("/q/taken/entry-100-0000000029", 7);
+    let since = zk.now();
+    let now = after_seconds(zk.revision(), 299);
+    assert_eq!(findings(&now), []);
+    let finding = expect(&after_seconds(now, 1), "taken_long");
+    assert_eq!(finding.severity, Severity::Warn);
+    for part in ["entry-100-0000000029", "session 0x0000000000000007", &format!("{since:#}")] {
+        assert!(finding.sentence.contains(part), "{part}: {}", finding.sentence);
+    }
+}

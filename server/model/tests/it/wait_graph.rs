@@ -1,0 +1,451 @@
+//! The wait graph and deadlocks, also of very large trees.
+
+use std::time::{Duration, Instant};
+
+use zooscope_model::{Revision, deadlocks, views};
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::view::{Deadlock, WaitGraph};
+use zooscope_protocol::{FindingSubject, LockKind, MemberState, SessionId, Severity, ZnodePath};
+
+use crate::fixture_tree::{TestTree, after_seconds, at, guid, hex};
+use crate::recorded::Recorded;
+
+fn graph(revision: &Revision) -> WaitGraph {
+    views::waits(revision)
+}
+
+fn behind(revision: &Revision, session: i64) -> u32 {
+    let graph = graph(revision);
+    graph.sessions.iter().find(|node| node.session == SessionId(session)).unwrap().behind
+}
+
+/// The edges as `(waiter, blocker, held, any)`.
+fn edges(graph: &WaitGraph) -> Vec<(i64, i64, bool, bool)> {
+    let mut edges: Vec<_> =
+        graph.edges.iter().map(|edge| (edge.waiter.0, edge.blocker.0, edge.held, edge.any)).collect();
+    edges.sort_unstable();
+    edges
+}
+
+fn sessions_of(deadlock: &Deadlock) -> Vec<i64> {
+    deadlock.members.iter().map(|member| member.session.0).collect()
+}
+
+fn abba_deadlock() -> TestTree {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l/a", &[1, 2]);
+    zk.kazoo("/l/b", &[2, 1]);
+    zk
+}
+
+#[test]
+fn kazoo_locks_without_identifiers_are_no_deadlock() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l/a", &[1, 2]);
+    zk.kazoo("/l/b", &[3, 4]);
+    assert_eq!(deadlocks(&zk.revision()), []);
+    assert_eq!(edges(&graph(&zk.revision())), [(2, 1, true, false), (4, 3, true, false)]);
+}
+
+#[test]
+fn waiters_are_listed_and_counted() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l/a", &[1, 2, 3]);
+    zk.kazoo("/l/b", &[2]);
+    let revision = zk.revision();
+    let locks: Vec<&str> = views::contended_locks(&revision).map(ZnodePath::as_str).collect();
+    assert_eq!(locks, ["/l/a"]);
+    let waiting = |lock| views::waiting_sessions(&revision, &at(lock)).flatten().collect::<Vec<_>>();
+    assert_eq!((waiting("/l/a"), waiting("/l/b")), (vec![SessionId(2), SessionId(3)], Vec::new()));
+    let statistics = views::statistics(&revision);
+    let locks: Vec<_> = statistics.locks.into_iter().collect();
+    assert_eq!(locks, [((LockKind::Mutex, "contended"), 1), ((LockKind::Mutex, "held"), 1)]);
+    assert_eq!((statistics.waiters, statistics.queues), (2, 0));
+    assert!(statistics.waiting_since.is_some());
+}
+
+#[test]
+fn lowest_number_holds_not_lowest_uuid() {
+    let mut zk = TestTree::default();
+    zk.create(&format!("/l/{}__lock__0000000000", hex(0xffff)), 1, b"A");
+    zk.create(&format!("/l/{}__lock__0000000001", hex(0x1)), 2, b"B");
+    let graph = graph(&zk.revision());
+    assert_eq!(edges(&graph), [(2, 1, true, false)]);
+    let root = &graph.sessions[0];
+    assert_eq!((root.identity.as_deref(), root.root, root.behind), (Some("A"), true, 1));
+}
+
+#[test]
+fn curator_contenders_on_one_host_are_no_deadlock() {
+    let mut zk = TestTree::default();
+    zk.curator("/l/a", &[1, 2]);
+    zk.curator("/l/b", &[2, 3]);
+    assert_eq!(deadlocks(&zk.revision()), [], "equal addresses are different sessions");
+}
+
+#[test]
+fn semaphore_with_one_free_holder_is_no_deadlock() {
+    let mut zk = TestTree::default();
+    zk.semaphore("/s", &[2, 3], &[1]);
+    zk.kazoo("/a", &[4, 2, 3]);
+    assert_eq!(deadlocks(&zk.revision()), [], "session 4 can continue");
+    // One holder that can continue is enough, even if the waiter holds the lock.
+    let mut zk = TestTree::default();
+    zk.semaphore("/s", &[2, 3], &[1]);
+    zk.kazoo("/a", &[1, 2]);
+    assert_eq!(deadlocks(&zk.revision()), [], "session 3 can return its lease");
+}
+
+#[test]
+fn semaphore_with_all_holders_stuck_is_deadlock() {
+    let mut zk = TestTree::default();
+    zk.semaphore("/s", &[2, 3], &[1]);
+    zk.kazoo("/a", &[1, 2, 3]);
+    let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
+    assert_eq!(sessions_of(&deadlock).len(), 2);
+    assert!(graph(&zk.revision()).sessions.iter().all(|node| node.deadlocked));
+}
+
+#[test]
+fn two_readers_both_hold() {
+    let mut zk = TestTree::default();
+    for (number, session) in [1, 2].into_iter().enumerate() {
+        zk.ephemeral(&format!("/l/_c_{}-__READ__{number:010}", guid(number as u32)), session);
+    }
+    zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000002", guid(7)), 3);
+    let revision = zk.revision();
+    assert_eq!(views::lock(&revision, &at("/l"), 9).unwrap().held_by, 2);
+    assert_eq!(edges(&graph(&revision)), [(3, 1, true, false), (3, 2, true, false)]);
+    assert_eq!(deadlocks(&revision), []);
+}
+
+#[test]
+fn readers_waiting_to_write_are_deadlocked() {
+    let mut zk = TestTree::default();
+    for session in [1, 2] {
+        zk.ephemeral(&format!("/l/_c_{}-__READ__{session:010}", guid(session)), session.into());
+    }
+    for session in [1, 2] {
+        zk.ephemeral(&format!("/l/_c_{}-__WRIT__{:010}", guid(session + 9), session + 9), session.into());
+    }
+    let now = zk.revision();
+    let [deadlock] = deadlocks(&now).try_into().unwrap();
+    assert_eq!(sessions_of(&deadlock), [1, 2]);
+    // If one reader is released, the other one still blocks the first writer.
+    assert_eq!(deadlock.victim, None);
+    let finding = views::findings(&after_seconds(now, 1), Some("deadlock"), 9).rows.remove(0);
+    assert!(
+        finding.sentence.contains("does not resolve this; end the process of one of the sessions"),
+        "{}",
+        finding.sentence
+    );
+
+    let mut released = zk.clone();
+    released.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
+    let stuck = views::findings(&released.revision(), Some("self_wait"), 9).rows.remove(0);
+    assert!(
+        stuck.sentence.contains("behind _c_0000000a")
+            && stuck.sentence.contains("of session 0x0000000000000001"),
+        "{}",
+        stuck.sentence
+    );
+
+    zk.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
+    zk.delete(&format!("/l/_c_{}-__WRIT__0000000010", guid(10)));
+    assert_eq!(deadlocks(&zk.revision()), [], "session 1 has ended");
+}
+
+#[test]
+fn semaphore_with_free_lease_blocks_nobody() {
+    let mut zk = TestTree::default();
+    zk.semaphore("/s", &[1, 9], &[2]);
+    zk.kazoo("/m", &[2, 1]);
+    let full = zk.revision();
+    assert_eq!(deadlocks(&full), [], "session 9 can return its lease");
+    let lease = zk.tree.get(&at("/s")).unwrap().children();
+    let lease = lease
+        .filter(|(_, znode)| znode.stat().owner() == Some(SessionId(9)))
+        .map(|(name, _)| name.to_owned());
+    let lease: Vec<String> = lease.collect();
+    zk.delete(&format!("/s/{}", lease[0]));
+    let with_free_lease = zk.after(&full);
+    assert_eq!(deadlocks(&with_free_lease), [], "session 2 is about to get the free lease");
+    zk.create("/s/11111111111111111111111111111111", 1, b"");
+    assert_eq!(deadlocks(&zk.after(&with_free_lease)).len(), 1, "session 1 has both leases");
+}
+
+#[test]
+fn deadlock_is_confirmed_after_one_second() {
+    let mut zk = abba_deadlock();
+    let first = zk.revision();
+    assert!(!deadlocks(&first)[0].confirmed);
+    zk.dir("/elsewhere");
+    let after_millis = |millis: i64| zooscope_protocol::Timestamp(first.at.0 + millis);
+    let second = first.next(zk.tree.clone(), first.info.clone(), after_millis(20));
+    assert!(!deadlocks(&second)[0].confirmed, "it exists for 20 ms");
+    zk.dir("/elsewhere/too");
+    assert!(!deadlocks(&second.tick(after_millis(999)).unwrap())[0].confirmed);
+    let third = second.next(zk.tree.clone(), first.info.clone(), after_millis(1_000));
+    assert!(deadlocks(&third)[0].confirmed);
+}
+
+#[test]
+fn old_deadlock_is_confirmed_at_once() {
+    let mut zk = abba_deadlock();
+    let since = zk.now();
+    zk.advance(15);
+    let first = zk.revision();
+    let [deadlock] = deadlocks(&first).try_into().unwrap();
+    assert_eq!((deadlock.confirmed, deadlock.since), (true, since));
+    assert_eq!(views::findings(&first, Some("deadlock"), 9).total, 1);
+}
+
+#[test]
+fn deadlock_is_confirmed_with_server_clock_ahead() {
+    let zk = abba_deadlock();
+    let now = zooscope_protocol::Timestamp(zk.now().0 - 60_000);
+    let first = Revision::first(zk.revision().info.clone(), now);
+    let first = first.next(zk.tree.clone(), zk.revision().info.clone(), now);
+    assert!(!deadlocks(&first)[0].confirmed);
+    assert!(deadlocks(&after_seconds(first, 1))[0].confirmed);
+}
+
+#[test]
+fn pending_lease_waits_since_it_queued() {
+    let mut zk = TestTree::default();
+    zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)), 1);
+    zk.ephemeral(&format!("/s/locks/_c_{}-lock-0000000001", guid(2)), 2);
+    let queued = zk.now();
+    zk.advance(3_600);
+    zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000001", guid(4)), 2);
+    let now = zk.revision();
+    let lock = views::lock(&now, &at("/s"), 9).unwrap();
+    assert_eq!((lock.waiters[0].state, lock.waiting_since), (MemberState::Pending, Some(queued)));
+    assert_eq!(graph(&now).edges[0].since, queued);
+    let finding = views::findings(&after_seconds(now, 1), Some("waiting_long"), 9).rows.remove(0);
+    assert_eq!(finding.severity, Severity::Critical);
+}
+
+#[test]
+fn curator_reader_holds_beside_its_own_writer() {
+    let downgraded = |number: u32| {
+        let mut zk = TestTree::default();
+        zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000000", guid(1)), 1);
+        zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000001", guid(2)), 2);
+        zk.ephemeral(&format!("/l/_c_{}-__READ__{number:010}", guid(3)), 1);
+        let now = zk.revision();
+        let lock = views::lock(&now, &at("/l"), 9).unwrap();
+        (
+            lock.held_by,
+            lock.blocked,
+            lock.findings.into_iter().map(|finding| (finding.code, finding.severity)).collect(),
+        )
+    };
+    assert_eq!(downgraded(0), (2, 1, vec![]));
+    assert_eq!(downgraded(2), (2, 1, vec![]));
+}
+
+#[test]
+fn deadlock_is_reported_with_victim() {
+    let zk = abba_deadlock();
+    let first = zk.revision();
+    let [deadlock] = deadlocks(&first).try_into().unwrap();
+    assert_eq!(sessions_of(&deadlock), [1, 2]);
+    assert_eq!((deadlock.confirmed, deadlock.since), (false, zk.now()));
+    assert_eq!(views::findings(&first, Some("deadlock"), 9).total, 0, "it is not confirmed");
+
+    let second = after_seconds(first, 1);
+    let [deadlock] = deadlocks(&second).try_into().unwrap();
+    assert!(deadlock.confirmed, "nothing changed for a second");
+    let findings = views::findings(&second, Some("deadlock"), 9);
+    assert_eq!(findings.rows[0].severity, Severity::Critical);
+    assert_eq!(findings.rows[0].about, FindingSubject::Sessions(vec![SessionId(1), SessionId(2)]));
+    assert!(
+        findings.rows[0].sentence.contains("holds /l/a and waits for /l/b"),
+        "{}",
+        findings.rows[0].sentence
+    );
+    let victim = deadlock.victim.unwrap();
+    assert!(findings.rows[0].members.contains(&victim.member));
+    assert!(findings.rows[0].sentence.contains(&victim.sentence));
+}
+
+#[test]
+fn deadlock_of_new_znodes_is_new() {
+    let mut zk = abba_deadlock();
+    let first = zk.revision();
+    assert_eq!(deadlocks(&first).len(), 1);
+    let name = zk.tree.get(&at("/l/b")).unwrap().children().nth(1).unwrap().0.to_owned();
+    zk.delete(&format!("/l/b/{name}"));
+    zk.ephemeral(&format!("/l/b/{}__lock__0000000009", hex(99)), 1);
+    let second = zk.after(&first);
+    assert!(!deadlocks(&second)[0].confirmed, "session 1 has a new contender");
+    zk.dir("/elsewhere");
+    assert!(deadlocks(&zk.after(&second))[0].confirmed);
+}
+
+#[test]
+fn victim_blocks_the_fewest_waiters() {
+    let mut zk = abba_deadlock();
+    zk.ephemeral(&format!("/l/a/{}__lock__0000000002", hex(70)), 3);
+    zk.ephemeral(&format!("/l/a/{}__lock__0000000003", hex(71)), 4);
+    let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
+    let victim = deadlock.victim.unwrap();
+    assert_eq!((victim.session, victim.behind), (SessionId(2), 1));
+    assert_eq!(victim.lock, at("/l/b"));
+    assert!(victim.sentence.starts_with("Release /l/b, held by"), "{}", victim.sentence);
+}
+
+#[test]
+fn deadlock_of_protected_locks_has_no_victim() {
+    let mut zk = TestTree::default();
+    for (lock, sessions) in [("/a", [1, 2]), ("/b", [2, 1])] {
+        for (number, session) in sessions.into_iter().enumerate() {
+            zk.ephemeral(&format!("{lock}/n-{number:010}"), session);
+        }
+    }
+    let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
+    assert_eq!(deadlock.victim, None, "the locks are only likely");
+}
+
+#[test]
+fn only_recorded_deadlocks_are_found() {
+    for file in Recorded::files() {
+        let found = deadlocks(&Recorded::named(&file).revision).len();
+        assert_eq!(
+            found,
+            usize::from(file.contains("mutex-deadlock") || file.contains("deadlock3")),
+            "{file}"
+        );
+    }
+}
+
+#[test]
+fn blocked_contenders_are_counted_transitively() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l/a", &[1, 2, 3]);
+    zk.kazoo("/l/b", &[3, 4, 5]);
+    zk.kazoo("/l/c", &[5, 6]);
+    zk.kazoo("/l/d", &[7, 8]);
+    let revision = zk.revision();
+    // `a` blocks 2 and 3. Session 3 blocks 4 and 5 at `b`, and session 5 blocks 6 at `c`.
+    let lock = |path: &str| views::lock(&revision, &at(path), 1).unwrap();
+    assert_eq!(
+        [lock("/l/a"), lock("/l/b"), lock("/l/c"), lock("/l/d")].map(|lock| lock.behind),
+        [5, 3, 1, 1]
+    );
+    assert_eq!(lock("/l/a").blocked, 2);
+    assert_eq!([1, 2, 3, 4, 5, 6].map(|session| behind(&revision, session)), [5, 4, 3, 2, 1, 0]);
+    let order = views::lock_paths(&revision, "", LockSort::Blocked);
+    assert_eq!(order, ["/l/a", "/l/b", "/l/c", "/l/d"].map(at));
+    let graph = graph(&revision);
+    assert_eq!(graph.sessions[0].session, SessionId(1), "the session that blocks the most is first");
+    let roots: Vec<i64> = graph.sessions.iter().filter(|node| node.root).map(|node| node.session.0).collect();
+    assert_eq!(roots, [1, 7]);
+    assert_eq!(views::overview(&revision).top_locks[0].path, at("/l/a"));
+    // A waiter has one edge, to its predecessor.
+    assert!(edges(&graph).contains(&(3, 2, false, false)) && !edges(&graph).contains(&(3, 1, true, false)));
+}
+
+#[test]
+fn contender_blocked_in_two_ways_counts_once() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l/a", &[1, 2]);
+    zk.kazoo("/l/b", &[1, 2]);
+    zk.kazoo("/l/c", &[2, 3]);
+    let revision = zk.revision();
+    assert_eq!(behind(&revision, 1), 3, "two contenders of session 2 and one of session 3");
+    assert_eq!(behind(&revision, 2), 1);
+    assert_eq!(deadlocks(&revision), []);
+}
+
+#[test]
+fn deadlocked_session_does_not_block_itself() {
+    let mut zk = abba_deadlock();
+    zk.ephemeral(&format!("/l/a/{}__lock__0000000002", hex(70)), 3);
+    let revision = zk.revision();
+    assert_eq!([1, 2, 3].map(|session| behind(&revision, session)), [2, 2, 0]);
+}
+
+#[test]
+fn session_shows_locks_client_and_ephemerals() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l/a", &[1, 2]);
+    zk.kazoo("/l/b", &[2, 3]);
+    zk.create("/party/member", 2, b"x");
+    let client =
+        zooscope_protocol::ClientInfo { client: Some("10.0.0.9:4711".to_owned()), ..Default::default() };
+    let revision = zk.revision();
+    let revision = revision
+        .with_session_report(std::sync::Arc::new(crate::fixture_tree::client_report(2, client)), revision.at);
+    let detail = views::session(&revision, SessionId(2));
+    let session = *detail.session.unwrap();
+    assert_eq!((session.holds, session.waits), (vec![at("/l/b")], vec![at("/l/a")]));
+    assert_eq!((session.ephemerals, session.behind), (3, 1));
+    assert_eq!(session.client_info.client.as_deref(), Some("10.0.0.9:4711"));
+    assert_eq!((detail.holds.len(), detail.waits.len(), detail.ephemerals.len()), (1, 1, 3));
+    assert_eq!(detail.holds[0].member.client.as_deref(), Some("10.0.0.9:4711"));
+    let lock = views::lock(&revision, &at("/l/b"), 9).unwrap();
+    assert_eq!(lock.holders[0].client.as_deref(), Some("10.0.0.9:4711"));
+
+    let ids = |query: &str| {
+        let list = views::sessions(&revision, query, 9);
+        assert_eq!(list.total as usize, list.rows.len());
+        list.rows.iter().map(|row| row.session.0).collect::<Vec<_>>()
+    };
+    assert_eq!(ids(""), [1, 2, 3], "those that block the most first");
+    assert_eq!((ids("10.0.0.9"), ids("/L/B"), ids("0x0000000000000003")), (vec![2], vec![2, 3], vec![3]));
+    assert_eq!(views::session(&revision, SessionId(77)).session, None);
+}
+
+#[test]
+fn pending_lease_and_its_waiter_count_once() {
+    let recorded = Recorded::tree("curator-5.7-semaphore");
+    let path = &views::lock_paths(&recorded.revision, "", LockSort::Path)[0];
+    let lock = views::lock(&recorded.revision, path, 99).unwrap();
+    let pending = lock.waiters[0].clone();
+    assert_eq!(pending.state, MemberState::Pending);
+    let detail = views::session(&recorded.revision, pending.session.unwrap());
+    let waits: Vec<_> = detail.waits.iter().map(|membership| &membership.member.path).collect();
+    assert_eq!(waits.iter().filter(|path| ***path == pending.path).count(), 1);
+    let queued = lock.waiters.iter().filter(|waiter| waiter.session == pending.session).count();
+    assert_eq!(waits.len(), queued);
+}
+
+#[test]
+fn wait_analysis_handles_ten_thousand_locks() {
+    let mut zk = TestTree::default();
+    for lock in 0..5_000 {
+        // Each session holds one lock and waits for the next one.
+        zk.kazoo(&format!("/chain/{lock:05}"), &[lock + 2, lock + 1]);
+    }
+    for lock in 0..5_000 {
+        zk.kazoo(&format!("/single/{lock:05}"), &[100_000 + lock, 200_000 + lock]);
+    }
+    let sessions: Vec<i64> = (300_000..305_001).collect();
+    zk.kazoo("/crowd", &sessions);
+    let revision = zk.revision();
+    let start = Instant::now();
+    let graph = graph(&revision);
+    let took = start.elapsed();
+    assert_eq!(graph.sessions.len(), WaitGraph::MAX_SESSIONS);
+    assert_eq!(graph.left_out as usize, 5_001 + 10_000 + 5_001 - WaitGraph::MAX_SESSIONS);
+    assert_eq!(behind(&revision, 5_001), 5_000, "the last session of the chain");
+    assert_eq!(views::lock(&revision, &at("/crowd"), 1).unwrap().behind, 5_000);
+    assert_eq!(graph.deadlocks, []);
+    assert!(took < Duration::from_secs(3), "{took:?}");
+}
+
+#[test]
+fn deadlock_of_ten_thousand_sessions_is_found() {
+    let mut zk = TestTree::default();
+    for lock in 0..10_000 {
+        zk.kazoo(&format!("/l/{lock:05}"), &[lock + 1, (lock + 1) % 10_000 + 1]);
+    }
+    let revision = zk.revision();
+    let start = Instant::now();
+    let [deadlock] = deadlocks(&revision).try_into().unwrap();
+    assert_eq!(deadlock.members.len(), 10_000);
+    assert!(deadlock.victim.is_some());
+    assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
+}

@@ -1,0 +1,217 @@
+//! Plans to create, change, delete and restore any znode.
+
+use std::sync::Arc;
+
+use zooscope_model::{Restoration, Revision, SavedZnode, TreeLimit, deletable_tree, plan_restore};
+use zooscope_protocol::action::{Batch, Create, CreateMode, Restore, SetData};
+use zooscope_protocol::{Action, Bytes, Plan, PlanMessage, RefusalCode, Step, Target, Zxid};
+
+use crate::fixture_tree::{TestTree, at, watches};
+use crate::item_plans::try_plan;
+
+fn seen(revision: &Revision, path: &str) -> Target {
+    let stat = *revision.tree.get(&at(path)).unwrap().stat();
+    Target { path: at(path), czxid: stat.czxid, version: stat.version, session: stat.owner() }
+}
+
+fn set_data(revision: &Revision, path: &str, data: &[u8]) -> Result<Plan, RefusalCode> {
+    let target = seen(revision, path);
+    try_plan(revision, &Action::SetData(SetData { target, data: Bytes(data.to_vec()) }))
+}
+
+fn create(revision: &Revision, path: &str, mode: CreateMode) -> Result<Plan, RefusalCode> {
+    try_plan(revision, &Action::Create(Create { path: at(path), data: Bytes(b"new".to_vec()), mode }))
+}
+
+fn delete(revision: &Revision, path: &str) -> Result<Plan, RefusalCode> {
+    try_plan(revision, &Action::Delete(seen(revision, path)))
+}
+
+fn delete_tree(revision: &Revision, path: &str) -> Result<Plan, RefusalCode> {
+    try_plan(revision, &Action::DeleteTree(seen(revision, path)))
+}
+
+fn has(messages: &[PlanMessage], code: &str) -> bool {
+    messages.iter().any(|message| message.code == code)
+}
+
+/// An application with a lock that is held, one that is idle, and a queue.
+fn app() -> TestTree {
+    let mut tree = TestTree::default();
+    tree.create("/app/config", 0, br#"{"size": 1}"#);
+    tree.create("/app/config/db", 0, b"host");
+    tree.ephemeral("/app/live/worker", 7);
+    tree.kazoo("/app/lock", &[1, 2]);
+    tree.create("/app/queue/entry-100-0000000000", 0, b"item");
+    tree.dir("/zookeeper/quota");
+    tree.dir("/zooscope/ops");
+    tree
+}
+
+#[test]
+fn set_data_checks_version_and_content() {
+    let revision = app().revision();
+    let plan = set_data(&revision, "/app/config", b"{\"size\": 2}").unwrap();
+    let [Step::SetData { path, version: 0, size: 11, .. }] = &*plan.steps else { panic!("{:?}", plan.steps) };
+    assert_eq!(path, &at("/app/config"));
+    assert!(plan.warnings.is_empty() && !plan.always_needs_confirmation());
+    assert!(has(&set_data(&revision, "/app/config", b"{\"size\": ").unwrap().warnings, "invalid_json"));
+    assert!(set_data(&revision, "/app/config/db", b"other").unwrap().warnings.is_empty(), "it was no JSON");
+    let nested = "[".repeat(1_000_000);
+    assert!(has(&set_data(&revision, "/app/config", nested.as_bytes()).unwrap().warnings, "invalid_json"));
+    assert_eq!(set_data(&revision, "/app/config", br#"{"size": 1}"#), Err(RefusalCode::SameData));
+    let large = vec![0; SetData::MAX_DATA + 1];
+    assert_eq!(set_data(&revision, "/app/config", &large), Err(RefusalCode::DataTooLarge));
+    let target = Target { version: 1, ..seen(&revision, "/app/config") };
+    let stale = Action::SetData(SetData { target, data: Bytes::default() });
+    assert_eq!(try_plan(&revision, &stale), Err(RefusalCode::Changed));
+
+    let report = watches(&revision, "/app/config", 1, &[("/app/config", &[4, 5]), ("/app/config/db", &[6])]);
+    let watched = revision.with_session_report(Arc::new(report), revision.at);
+    let plan = set_data(&watched, "/app/config", b"").unwrap();
+    let watchers = plan.effects.iter().find(|effect| effect.code == "watchers").unwrap();
+    assert!(watchers.sentence.starts_with("2 clients"), "{}", watchers.sentence);
+}
+
+#[test]
+fn members_and_system_znodes_refuse_changes() {
+    let revision = app().revision();
+    let contender = revision.tree.get(&at("/app/lock")).unwrap().children().next().unwrap().0.to_owned();
+    let contender = format!("/app/lock/{contender}");
+    for path in [&contender, "/app/queue/entry-100-0000000000", "/", "/zookeeper/quota", "/zooscope/ops"] {
+        assert_eq!(set_data(&revision, path, b"x"), Err(RefusalCode::NotAllowed), "{path}");
+        assert_eq!(delete_tree(&revision, path), Err(RefusalCode::NotAllowed), "{path}");
+    }
+    assert_eq!(delete(&revision, &contender), Err(RefusalCode::NotAllowed));
+    assert!(delete(&revision, "/app/queue/entry-100-0000000000").is_ok(), "items have this action, too");
+    for path in ["/zookeeper/x", "/zooscope/ops/x", "/app/lock/x", "/app/queue/x"] {
+        assert_eq!(create(&revision, path, CreateMode::Persistent), Err(RefusalCode::NotAllowed), "{path}");
+    }
+    assert!(has(&set_data(&revision, "/app/lock", b"x").unwrap().warnings, "used_by_clients"));
+
+    let mut kafka = TestTree::default();
+    kafka.ephemeral("/brokers/ids/1", 3);
+    let revision = kafka.revision();
+    for plan in [
+        set_data(&revision, "/brokers/ids/1", b"x"),
+        delete(&revision, "/brokers/ids/1"),
+        delete_tree(&revision, "/brokers"),
+        create(&revision, "/brokers/ids/2", CreateMode::Persistent),
+    ] {
+        assert!(has(&plan.unwrap().warnings, Plan::HANDS_OFF_WARNING));
+    }
+}
+
+#[test]
+fn create_adds_missing_parents() {
+    let revision = app().revision();
+    let plan = create(&revision, "/app/a/b", CreateMode::Persistent).unwrap();
+    let acl_of = at("/app");
+    assert_eq!(
+        plan.steps,
+        [
+            Step::CreateDirectory { path: at("/app/a"), acl_of: acl_of.clone() },
+            Step::Create {
+                prefix: at("/app/a/b"),
+                data: Bytes(b"new".to_vec()),
+                acl_of,
+                mode: CreateMode::Persistent
+            },
+        ]
+    );
+    assert_eq!(create(&revision, "/app/config/x", CreateMode::Container).unwrap().steps.len(), 1);
+    assert_eq!(create(&revision, "/app/config", CreateMode::Persistent), Err(RefusalCode::Exists));
+    assert!(create(&revision, "/app/config", CreateMode::Sequential).is_ok(), "it gets a number");
+    assert_eq!(create(&revision, "/app/live/worker/x", CreateMode::Persistent), Err(RefusalCode::NotAllowed));
+    assert!(has(&create(&revision, "/app/x", CreateMode::Ttl(1)).unwrap().warnings, "ttl_support"));
+    for ttl in [0, CreateMode::MAX_TTL_MS + 1] {
+        assert_eq!(create(&revision, "/app/x", CreateMode::Ttl(ttl)), Err(RefusalCode::BadRequest));
+    }
+}
+
+#[test]
+fn subtree_is_deleted_deepest_first() {
+    let mut tree = app();
+    let revision = tree.revision();
+    assert_eq!(delete(&revision, "/app/config"), Err(RefusalCode::NotEmpty));
+    assert_eq!(delete(&revision, "/app/config/db").unwrap().confirm.expected, "db");
+    let plan = delete_tree(&revision, "/app/config").unwrap();
+    let deleted: Vec<_> = plan.steps.iter().filter_map(Step::deletes).collect();
+    assert_eq!(deleted, [&at("/app/config/db"), &at("/app/config")]);
+    assert_eq!((plan.identities[0].path.as_str(), &*plan.confirm.expected), ("/app/config", "2"));
+    let ephemerals = delete_tree(&revision, "/app/live").unwrap().warnings.remove(0);
+    assert!(ephemerals.sentence.contains("0x0000000000000007"), "{}", ephemerals.sentence);
+
+    tree.dir("/app/config/new");
+    let changed = tree.after(&revision);
+    assert_ne!(delete_tree(&changed, "/app/config").unwrap().digest, plan.digest);
+}
+
+#[test]
+fn subtree_with_lock_in_use_is_refused() {
+    let mut tree = app();
+    let revision = tree.revision();
+    assert_eq!(delete_tree(&revision, "/app"), Err(RefusalCode::NotAllowed), "the lock is held");
+    for name in revision.tree.get(&at("/app/lock")).unwrap().children().map(|(name, _)| name) {
+        tree.delete(&format!("/app/lock/{name}"));
+    }
+    let idle = tree.after(&revision);
+    assert!(has(&delete_tree(&idle, "/app").unwrap().warnings, "contains_recipes"));
+    tree.dir("/app/jobs/entries/entry-100-0000000000");
+    tree.ephemeral("/app/jobs/taken/entry-100-0000000000", 9);
+    assert_eq!(delete_tree(&tree.after(&idle), "/app"), Err(RefusalCode::NotAllowed), "an item is processed");
+}
+
+#[test]
+fn large_subtree_needs_a_bulk_job() {
+    let mut tree = TestTree::default();
+    for number in 0..TreeLimit::TRANSACTION.znodes - 1 {
+        tree.dir(&format!("/many/{number}"));
+    }
+    let revision = tree.revision();
+    assert_eq!(delete_tree(&revision, "/many").unwrap().steps.len(), 1_000);
+    tree.dir("/many/more");
+    let larger = tree.after(&revision);
+    assert_eq!(delete_tree(&larger, "/many"), Err(RefusalCode::UseBulk));
+    let deletable = deletable_tree(&larger, &seen(&larger, "/many"), TreeLimit::BULK).unwrap();
+    assert_eq!(deletable.znodes.len(), 1_001);
+
+    // A part of the subtree may contain a parent whose children are deleted by an earlier part.
+    let actions = vec![Action::Delete(seen(&larger, "/many/more")), Action::Delete(seen(&larger, "/many"))];
+    let part = Action::Batch(Batch { actions });
+    assert_eq!(try_plan(&larger, &part), Err(RefusalCode::NotEmpty));
+    assert_eq!(zooscope_model::plan_tree_part(&larger, "demo", &part).unwrap().steps.len(), 2);
+}
+
+#[test]
+fn restore_refuses_to_overwrite_changes() {
+    let revision = app().revision();
+    let restore = |revision: &Revision, restoration, saved: &[SavedZnode]| {
+        let action = Action::Restore(Restore { audit_id: "00ff".to_owned() });
+        plan_restore(revision, "demo", &action, restoration, saved).map_err(|refusal| refusal.code)
+    };
+    let saved = |path: &str, czxid, version| SavedZnode {
+        path: at(path),
+        czxid,
+        version,
+        sha256: String::new(),
+        size: 0,
+        acl_version: 0,
+        acl: Vec::new(),
+    };
+    let czxid = seen(&revision, "/app/config").czxid;
+    // The saved znode had the version before the action.
+    let plan = restore(&revision, Restoration::SetData, &[saved("/app/config", czxid, -1)]).unwrap();
+    assert!(matches!(plan.steps[0], Step::SetData { version: 0, .. }));
+    assert_eq!(Restoration::of(&plan), Restoration::SetData, "it can be undone, too");
+    for changed in
+        [saved("/app/config", czxid, 0), saved("/app/config", Zxid(99), -1), saved("/x", czxid, -1)]
+    {
+        assert_eq!(restore(&revision, Restoration::SetData, &[changed]), Err(RefusalCode::Changed));
+    }
+    let deleted = [saved("/app/old/a", czxid, 0), saved("/app/old", czxid, 0)];
+    let plan = restore(&revision, Restoration::Recreate, &deleted).unwrap();
+    let created: Vec<_> = plan.steps.iter().filter_map(Step::creates).collect();
+    assert_eq!(created, [&at("/app/old"), &at("/app/old/a")]);
+    assert_eq!(restore(&revision, Restoration::Recreate, &deleted[..1]), Err(RefusalCode::NotAllowed));
+}
