@@ -1,7 +1,6 @@
-//! A private, real ZooKeeper server: a Java process of this one, on 127.0.0.1, with its own data directory.
+//! A private ZooKeeper server: a Java process with a data directory of its own.
 
-mod class_path;
-
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
@@ -12,36 +11,31 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::child::Child;
-use class_path::ClassPath;
+use crate::child::Child;
+use crate::class_path::find_class_path;
 
-/// How long a server may take until it answers.
-const START_LIMIT: Duration = Duration::from_secs(60);
-/// How often another free port is tried when somebody else was quicker.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Another process may take a free port before ZooKeeper does.
 const PORT_ATTEMPTS: usize = 3;
 
-/// What a private ZooKeeper is started with.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// An unpacked ZooKeeper distribution. Without one, `ZOOKEEPER_HOME`, then Debian's packages are used.
+    /// The directory of an unpacked ZooKeeper. Default: `ZOOKEEPER_HOME`, then Debian's packages.
     pub home: Option<PathBuf>,
-    /// The address of this machine to listen on.
     pub address: IpAddr,
-    /// The port for clients; a free one without it.
+    /// The client port. Default: a free one.
     pub port: Option<u16>,
-    /// Whether the AdminServer answers over HTTP.
     pub admin_server: bool,
-    /// The AdminServer's port; a free one without it.
+    /// Default: a free one.
     pub admin_port: Option<u16>,
-    /// The Java heap, in MiB.
     pub heap_mib: u32,
-    /// More flags of Java's. One here wins over one that is set without it.
+    /// More flags for Java. They override the default ones.
     pub java: Vec<String>,
-    /// ZooKeeper's tick in milliseconds: session timeouts lie between 2 and 20 ticks.
+    /// Session timeouts are between 2 and 20 ticks.
     pub tick_ms: u32,
-    /// The id in an ensemble; the ensemble's `server.N=` lines belong into `extra`.
+    /// The id in an ensemble, whose `server.N=` lines belong into `extra`.
     pub my_id: Option<u8>,
-    /// More lines of `zoo.cfg`. A line here wins over the one that is written without it.
+    /// More lines for `zoo.cfg`. They override the default ones.
     pub extra: Vec<String>,
 }
 
@@ -62,53 +56,39 @@ impl Default for Options {
     }
 }
 
-/// Why a private ZooKeeper does not run. Each sentence says what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is no Java.
     #[error(
         "java was not found: install a Java runtime, version 11 or newer (Debian: `apt install \
          default-jre-headless`), or set JAVA_HOME"
     )]
     NoJava,
-    /// There is no ZooKeeper.
     #[error(
         "no ZooKeeper was found: install it (Debian: `apt install zookeeper`), or unpack a release from \
          zookeeper.apache.org and name its directory with --zookeeper-home or ZOOKEEPER_HOME"
     )]
     NoZooKeeper,
-    /// The given directory holds none.
-    #[error("{} holds no ZooKeeper: expected lib/zookeeper-*.jar or zookeeper-*.jar there", .0.display())]
-    NotAHome(PathBuf),
-    /// The AdminServer needs a library that is not installed.
+    #[error("there is no lib/zookeeper-*.jar or zookeeper-*.jar in {}", .0.display())]
+    NoZooKeeperIn(PathBuf),
     #[error(
         "the AdminServer needs servlet-api.jar, which is not installed (Debian: `apt install libservlet-api-java \
          libjetty9-java`)"
     )]
     NoServletApi,
-    /// A file or process could not be made.
     #[error("{doing}: {source}")]
-    Io {
-        /// What was being done.
-        doing: &'static str,
-        /// What the operating system said.
-        source: io::Error,
-    },
-    /// The process ended before it answered.
-    #[error("ZooKeeper ended before it answered; the end of its log:\n{0}")]
-    Ended(String),
-    /// The process runs but did not answer in time.
-    #[error("ZooKeeper did not answer within {limit} seconds; the end of its log:\n{0}", limit = START_LIMIT.as_secs())]
-    Silent(String),
+    Io { doing: &'static str, source: io::Error },
+    #[error("ZooKeeper exited during its start; the end of its log:\n{0}")]
+    Exited(String),
+    #[error("ZooKeeper did not answer within {limit} seconds; the end of its log:\n{0}", limit = START_TIMEOUT.as_secs())]
+    NotReady(String),
 }
 
-/// A running (or, between [`PrivateZooKeeper::kill9`] and [`PrivateZooKeeper::restart`], stopped) server. It is killed
-/// and its data removed on drop; if this process is killed itself, the server dies with it.
+/// Dropping it kills the server and removes its data. This also happens if this process is killed.
 #[derive(Debug)]
 pub struct PrivateZooKeeper {
-    // Declared before `directory`: the process ends before its files go.
+    // Dropped before `directory`.
     child: Option<Child>,
-    class_path: ClassPath,
+    class_path: OsString,
     options: Options,
     port: u16,
     admin_port: Option<u16>,
@@ -116,12 +96,9 @@ pub struct PrivateZooKeeper {
 }
 
 impl PrivateZooKeeper {
-    /// Starts a server and waits until it serves.
-    ///
-    /// # Errors
-    /// See [`Error`].
+    /// Waits until the server serves.
     pub async fn start(options: Options) -> Result<Self, Error> {
-        let class_path = ClassPath::find(options.home.as_deref(), options.admin_server)?;
+        let class_path = find_class_path(options.home.as_deref(), options.admin_server)?;
         let mut attempt = 1;
         loop {
             let directory = tempfile::Builder::new()
@@ -148,8 +125,7 @@ impl PrivateZooKeeper {
             server.write_configuration()?;
             match server.run().await {
                 Ok(()) => return Ok(server),
-                // A port that was free a moment ago may be taken by now.
-                Err(Error::Ended(log))
+                Err(Error::Exited(log))
                     if options.port.is_none()
                         && attempt < PORT_ATTEMPTS
                         && log.contains("Address already in use") =>
@@ -161,27 +137,26 @@ impl PrivateZooKeeper {
         }
     }
 
-    /// The connect string for clients: `127.0.0.1:PORT`.
+    /// The connect string: `127.0.0.1:PORT`.
     pub fn connect(&self) -> String {
         SocketAddr::new(self.options.address, self.port).to_string()
     }
 
-    /// The port for clients.
+    /// The client port.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// The port of the AdminServer, if it was asked for.
     pub fn admin_port(&self) -> Option<u16> {
         self.admin_port
     }
 
-    /// Where its data, its configuration (`zoo.cfg`) and its log (`zookeeper.log`) are.
+    /// Contains the data, `zoo.cfg` and `zookeeper.log`.
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// The end of its log.
+    /// The end of the log.
     pub fn log(&self) -> String {
         const LINES: usize = 30;
         let text = fs::read(self.directory().join("zookeeper.log")).unwrap_or_default();
@@ -190,58 +165,41 @@ impl PrivateZooKeeper {
         lines[lines.len().saturating_sub(LINES)..].join("\n")
     }
 
-    /// Whether the process runs.
     pub fn is_running(&mut self) -> bool {
-        self.child.as_mut().is_some_and(|child| matches!(child.ended(), Ok(None)))
+        self.child.as_mut().is_some_and(|child| matches!(child.exit_status(), Ok(None)))
     }
 
-    /// Ends it as a power cut would: `kill -9`. Data and port stay for [`PrivateZooKeeper::restart`].
+    /// Kills the server. [`PrivateZooKeeper::restart`] uses the same data and port.
     pub fn kill9(&mut self) {
         self.child = None;
     }
 
-    /// Ends it in order, within ten seconds, else by force. Data and port stay.
+    /// Terminates the server, and kills it after ten seconds.
     pub async fn stop(&mut self) {
         if let Some(mut child) = self.child.take()
             && child.terminate().is_ok()
         {
-            let limit = Instant::now() + Duration::from_secs(10);
-            while matches!(child.ended(), Ok(None)) && Instant::now() < limit {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+            child.wait_for_exit(Duration::from_secs(10)).await;
         }
     }
 
-    /// Starts it again on the same port with the same data, and waits until it serves. A running server is killed first.
-    ///
-    /// # Errors
-    /// See [`Error`].
+    /// Kills a running server, starts it on the same port with the same data, and waits until it serves.
     pub async fn restart(&mut self) -> Result<(), Error> {
         self.kill9();
         self.run().await
     }
 
-    /// Suspends the process: connections stay open and nothing answers.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// Suspends the process: connections stay open, nothing answers.
     pub fn pause(&self) -> io::Result<()> {
         self.child.as_ref().ok_or_else(not_running)?.pause()
     }
 
-    /// Lets a suspended process go on.
-    ///
-    /// # Errors
-    /// When it does not run.
     pub fn resume(&self) -> io::Result<()> {
         self.child.as_ref().ok_or_else(not_running)?.resume()
     }
 
-    /// Sends a four-letter word (`srvr`, `cons`, `dump`, `wchp` …) and returns the whole answer.
-    ///
-    /// # Errors
-    /// When the server does not take the connection.
-    pub async fn ask(&self, word: &str) -> io::Result<String> {
+    /// Sends a four-letter word such as `srvr` and returns the answer.
+    pub async fn four_letter_word(&self, word: &str) -> io::Result<String> {
         let exchange = async {
             let mut stream = TcpStream::connect((self.options.address, self.port)).await?;
             stream.write_all(word.as_bytes()).await?;
@@ -271,7 +229,7 @@ impl PrivateZooKeeper {
             "maxClientCnxns=0".to_owned(),
             "4lw.commands.whitelist=*".to_owned(),
             format!("admin.enableServer={}", self.admin_port.is_some()),
-            // What is written here lives as long as one demo or test: it must survive `kill -9`, not a power cut.
+            // The data must survive `kill -9`, but not a power failure.
             "forceSync=no".to_owned(),
             "preAllocSize=4096".to_owned(),
         ];
@@ -287,17 +245,17 @@ impl PrivateZooKeeper {
 
     /// Starts the process and waits until it serves.
     async fn run(&mut self) -> Result<(), Error> {
+        let failed = |source| Error::Io { doing: "opening ZooKeeper's log", source };
         let log = File::options()
             .create(true)
             .append(true)
             .open(self.directory().join("zookeeper.log"))
-            .map_err(|source| Error::Io { doing: "opening ZooKeeper's log", source })?;
-        let errors =
-            log.try_clone().map_err(|source| Error::Io { doing: "opening ZooKeeper's log", source })?;
-        let mut command = Command::new(java());
+            .map_err(failed)?;
+        let errors = log.try_clone().map_err(failed)?;
+        let mut command = Command::new(find_java());
         command
             .arg(format!("-Xmx{}m", self.options.heap_mib))
-            // A short life on few cores: start quickly, use few threads, leave nothing behind.
+            // Start quickly and use few threads.
             .args([
                 "-XX:+UseSerialGC",
                 "-XX:TieredStopAtLevel=1",
@@ -308,7 +266,7 @@ impl PrivateZooKeeper {
             .args(&self.options.java)
             .arg(format!("-Dzookeeper.log.dir={}", self.directory().display()))
             .arg("-cp")
-            .arg(self.class_path.as_os_str())
+            .arg(&self.class_path)
             .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain")
             .arg(self.directory().join("zoo.cfg"))
             .current_dir(self.directory())
@@ -321,21 +279,20 @@ impl PrivateZooKeeper {
                 _ => Error::Io { doing: "starting java", source },
             })?;
         self.child = Some(child);
-        let limit = Instant::now() + START_LIMIT;
+        let limit = Instant::now() + START_TIMEOUT;
         loop {
-            // "Mode:" is in the answer of a server that serves; one that starts or looks for a leader says so instead.
-            // Another program on the port may say anything, so the process is looked at as well.
-            let answers = self.ask("srvr").await.is_ok_and(|answer| answer.contains("Mode:"));
+            // The answer contains "Mode:" once the server serves. Another process may have taken the port, so check this one too.
+            let answers = self.four_letter_word("srvr").await.is_ok_and(|answer| answer.contains("Mode:"));
             if !self.is_running() {
                 self.child = None;
-                return Err(Error::Ended(self.log()));
+                return Err(Error::Exited(self.log()));
             }
             if answers {
                 return Ok(());
             }
             if Instant::now() > limit {
                 self.child = None;
-                return Err(Error::Silent(self.log()));
+                return Err(Error::NotReady(self.log()));
             }
             tokio::time::sleep(Duration::from_millis(25)).await;
         }
@@ -346,17 +303,14 @@ fn not_running() -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, "ZooKeeper does not run")
 }
 
-fn java() -> PathBuf {
+fn find_java() -> PathBuf {
     std::env::var_os("JAVA_HOME")
         .map(|home| Path::new(&home).join("bin/java"))
         .filter(|java| java.is_file())
         .unwrap_or_else(|| PathBuf::from("java"))
 }
 
-/// A port of this address that is free at this moment.
-///
-/// # Errors
-/// When the machine has no such address.
+/// Finds a port that is free at this moment.
 pub fn free_port(address: IpAddr) -> Result<u16, Error> {
     TcpListener::bind((address, 0))
         .and_then(|listener| listener.local_addr())
@@ -369,11 +323,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_directory_without_zookeeper_is_named_in_the_error() {
+    async fn error_names_the_directory_without_zookeeper() {
         let home = tempfile::tempdir().unwrap();
         let options = Options { home: Some(home.path().to_owned()), ..Options::default() };
         let error = PrivateZooKeeper::start(options).await.unwrap_err();
-        assert!(matches!(error, Error::NotAHome(_)), "{error}");
+        assert!(matches!(error, Error::NoZooKeeperIn(_)), "{error}");
         assert!(error.to_string().contains(&home.path().display().to_string()), "{error}");
     }
 }

@@ -1,0 +1,145 @@
+//! Child processes that end with their owner, even if the owner is killed.
+//!
+//! Each child leads its own process group, so Ctrl-C in a terminal reaches only the owner, which then stops its children in order. A
+//! second process (`sh`) waits for the end of a pipe from the owner. When the owner is gone, it kills the group and removes the
+//! child's directory. A death signal in the child itself would need `unsafe`, and would fire when the thread that started it ends.
+
+use std::io;
+use std::path::Path;
+use std::process::{Child as Process, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process_group};
+
+/// Dropping it kills the whole process group.
+#[derive(Debug)]
+pub struct Child {
+    process: Process,
+    watchdog: Option<Process>,
+}
+
+impl Child {
+    pub fn spawn(command: &mut Command) -> io::Result<Self> {
+        Self::spawn_with_watchdog(command, None)
+    }
+
+    /// Also removes the child's directory if the owner is killed. Otherwise the owner removes it.
+    pub fn spawn_in(command: &mut Command, directory: &Path) -> io::Result<Self> {
+        Self::spawn_with_watchdog(command, Some(directory))
+    }
+
+    fn spawn_with_watchdog(command: &mut Command, directory: Option<&Path>) -> io::Result<Self> {
+        use std::os::unix::process::CommandExt as _;
+        let process = command.process_group(0).spawn()?;
+        let mut child = Self { process, watchdog: None };
+        let watchdog = Command::new("sh")
+            .args(["-c", r#"read -r _; kill -KILL "-$1"; [ -z "$2" ] || rm -rf -- "$2""#, "sh"])
+            .arg(child.process.id().to_string())
+            .args(directory)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .process_group(0)
+            .spawn()?;
+        child.watchdog = Some(watchdog);
+        Ok(child)
+    }
+
+    pub fn id(&self) -> u32 {
+        self.process.id()
+    }
+
+    /// Gives access to the pipes.
+    pub fn process(&mut self) -> &mut Process {
+        &mut self.process
+    }
+
+    /// `None` while it runs.
+    pub fn exit_status(&mut self) -> io::Result<Option<ExitStatus>> {
+        let status = self.process.try_wait()?;
+        if status.is_some() {
+            self.end_watchdog();
+        }
+        Ok(status)
+    }
+
+    pub(crate) async fn wait_for_exit(&mut self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
+        while matches!(self.exit_status(), Ok(None)) && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    /// Suspends the process group: sockets stay open, nothing answers.
+    pub fn pause(&self) -> io::Result<()> {
+        self.signal(Signal::STOP)
+    }
+
+    pub fn resume(&self) -> io::Result<()> {
+        self.signal(Signal::CONT)
+    }
+
+    pub fn terminate(&self) -> io::Result<()> {
+        self.signal(Signal::TERM)
+    }
+
+    /// Kills the process group and waits until the child is gone.
+    pub fn kill(&mut self) {
+        // The group may be gone already.
+        let _ = self.signal(Signal::KILL);
+        let _ = self.process.wait();
+        self.end_watchdog();
+    }
+
+    fn signal(&self, signal: Signal) -> io::Result<()> {
+        kill_process_group(Pid::from_child(&self.process), signal).map_err(io::Error::from)
+    }
+
+    /// Ends the watchdog before another process can get the id of the child.
+    fn end_watchdog(&mut self) {
+        if let Some(mut watchdog) = self.watchdog.take() {
+            let _ = watchdog.kill();
+            let _ = watchdog.wait();
+        }
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        if self.watchdog.is_some() || !matches!(self.process.try_wait(), Ok(Some(_))) {
+            self.kill();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+
+    use super::*;
+
+    #[test]
+    fn child_dies_when_its_watchdog_loses_the_owner() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut child = Child::spawn_in(Command::new("sleep").arg("600"), directory.path()).unwrap();
+        assert!(child.exit_status().unwrap().is_none());
+        // The same happens when the owner is killed.
+        drop(child.watchdog.as_mut().unwrap().stdin.take());
+        let status = child.process.wait().unwrap();
+        child.watchdog.as_mut().unwrap().wait().unwrap();
+        assert!(!status.success());
+        assert!(child.exit_status().unwrap().is_some());
+        assert!(!directory.path().exists());
+    }
+
+    #[test]
+    fn kill_ends_the_whole_process_group() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "sleep 600 & wait"]).stdout(Stdio::piped());
+        let mut child = Child::spawn(&mut command).unwrap();
+        let mut output = child.process().stdout.take().unwrap();
+        child.kill();
+        // The pipe ends when the last process that could write to it is gone.
+        assert_eq!(output.read(&mut [0; 8]).unwrap(), 0);
+    }
+}

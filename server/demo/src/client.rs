@@ -1,0 +1,81 @@
+//! A client of the demo, which connects again after each failure.
+//!
+//! These clients stand for the programs that the console observes, so they use `zookeeper_client` directly.
+
+use std::future::Future;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use zookeeper_client::{Acls, CreateMode, Error};
+
+use crate::client_log::{ClientEvent, ClientLog};
+
+const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
+/// Outlives a restart of ZooKeeper, and expires soon after the demo was killed.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Starts clients.
+#[derive(Debug, Clone)]
+pub(crate) struct Clients {
+    pub(crate) connect: String,
+    pub(crate) log: ClientLog,
+    pub(crate) stop: CancellationToken,
+    pub(crate) tasks: TaskTracker,
+}
+
+/// A connected client.
+#[derive(Debug)]
+pub(crate) struct Client {
+    pub(crate) name: String,
+    pub(crate) zookeeper: zookeeper_client::Client,
+    log: ClientLog,
+}
+
+impl Clients {
+    /// Runs a client until the demo stops. After an error it gets a new session and runs again.
+    pub(crate) fn spawn<F>(&self, name: impl Into<String>, run: impl Fn(Client) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<(), Error>> + Send,
+    {
+        let Self { connect, log, stop, tasks } = self.clone();
+        let name = name.into();
+        tasks.spawn(stop.run_until_cancelled_owned(async move {
+            loop {
+                let connector = zookeeper_client::Client::connector().with_session_timeout(SESSION_TIMEOUT);
+                if let Ok(zookeeper) = connector.connect(&connect).await
+                    && let Err(error) = run(Client { name: name.clone(), zookeeper, log: log.clone() }).await
+                {
+                    tracing::debug!(client = name, %error, "restarting a client of the demo");
+                }
+                tokio::time::sleep(RECONNECT_PAUSE).await;
+            }
+        }));
+    }
+}
+
+impl Client {
+    /// Creates a directory and its parents.
+    pub(crate) async fn create_directory(&self, path: &str) -> Result<(), Error> {
+        self.zookeeper.mkdir(path, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await
+    }
+
+    pub(crate) fn log_lock(&self, event: &str, lock: &str, node: Option<&str>) {
+        self.record(event, Some(lock), None, node);
+    }
+
+    pub(crate) fn log_item(&self, event: &str, queue: &str, node: &str) {
+        self.record(event, None, Some(queue), Some(node));
+    }
+
+    fn record(&self, event: &str, lock: Option<&str>, queue: Option<&str>, node: Option<&str>) {
+        self.log.record(&ClientEvent {
+            client: self.name.clone(),
+            event: event.to_owned(),
+            lock: lock.map(str::to_owned),
+            queue: queue.map(str::to_owned),
+            node: node.map(str::to_owned),
+            session: format!("0x{:016x}", self.zookeeper.session_id().0),
+        });
+    }
+}

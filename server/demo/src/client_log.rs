@@ -1,0 +1,55 @@
+//! The log of what the demo's clients do. The tests compare it with what the console shows.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::os::fd::AsFd as _;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+/// Contains one JSON object per line.
+#[derive(Debug, Clone)]
+pub struct ClientLog(Arc<File>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientEvent {
+    /// The client's name, which it also writes as data if its library allows it.
+    pub client: String,
+    /// `waits`, `acquired`, `released`, `gave_up`, `lost` (its znode was deleted before it released), `enqueued`, `took`, `finished`
+    /// or `failed`.
+    pub event: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<String>,
+    /// The znode of the lock or the item, if the library reports it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The session id: `0x` and 16 digits.
+    pub session: String,
+}
+
+impl ClientLog {
+    pub fn to_stdout() -> std::io::Result<Self> {
+        let stdout = std::io::stdout().as_fd().try_clone_to_owned()?;
+        Ok(Self(Arc::new(stdout.into())))
+    }
+
+    pub fn to_file(path: &Path) -> std::io::Result<Self> {
+        Ok(Self(Arc::new(File::create(path)?)))
+    }
+
+    /// For a process that writes its own events.
+    pub(crate) fn to_stdio(&self) -> std::io::Result<Stdio> {
+        Ok(self.0.try_clone()?.into())
+    }
+
+    pub(crate) fn record(&self, event: &ClientEvent) {
+        if let Ok(line) = serde_json::to_string(event) {
+            // The demo continues if the disk is full or the reader is gone. A single write keeps lines of several threads apart.
+            (&*self.0).write_all(format!("{line}\n").as_bytes()).ok();
+        }
+    }
+}

@@ -1,0 +1,238 @@
+"""The kazoo clients of Zooscope's demo, each with a session of its own.
+
+Arguments: ZooKeeper's connect string, and the seconds between two deadlocks. It exits when its standard input is closed, and writes
+one JSON object per event to the standard output.
+"""
+
+import json
+import logging
+import os
+import sys
+import threading
+import time
+
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException, LockTimeout
+from kazoo.recipe.election import Election
+from kazoo.recipe.lock import Lock, ReadLock, Semaphore, WriteLock
+from kazoo.recipe.queue import LockingQueue, Queue
+
+logging.disable(logging.CRITICAL)
+CONNECT = sys.argv[1]
+DEADLOCK_PERIOD = float(sys.argv[2])
+START = time.monotonic()
+CLIENTS = []
+
+
+class Client:
+    def __init__(self, name):
+        self.name = name
+        self.zk = KazooClient(hosts=CONNECT, timeout=10)
+        CLIENTS.append(self.zk)
+        self.zk.start(timeout=30)
+
+    def report(self, event, **about):
+        session = self.zk.client_id[0] if self.zk.client_id else 0
+        line = {"client": self.name, "event": event, **about, "session": "0x%016x" % (session & (2**64 - 1))}
+        # A single write keeps the lines of several clients apart.
+        sys.stdout.write(json.dumps(line) + "\n")
+
+    def lock_node(self, lock):
+        return lock.path + "/" + lock.node if getattr(lock, "node", None) else None
+
+
+def end(zk):
+    """Closes a session."""
+    if zk in CLIENTS:
+        CLIENTS.remove(zk)
+    try:
+        zk.stop()
+        zk.close()
+    except Exception:  # The session has already ended.
+        pass
+
+
+def spawn(name, behavior):
+    """Runs a client in a thread. After an error it gets a new session and runs again."""
+
+    def run():
+        while True:
+            client = None
+            try:
+                client = Client(name)
+                while True:
+                    behavior(client)
+            except (KazooException, OSError, RuntimeError):
+                pass
+            except Exception as error:  # The demo continues.
+                print(f"{name}: {error!r}", file=sys.stderr, flush=True)
+            if client is not None:
+                end(client.zk)
+            time.sleep(1)
+
+    threading.Thread(target=run, name=name, daemon=True).start()
+
+
+def turns(make, path, hold, pause):
+    """Acquires a lock, holds it, releases it, and pauses."""
+
+    def behavior(client):
+        lock = make(client.zk, path, client.name)
+        client.report("waits", lock=path)
+        lock.acquire()
+        node = client.lock_node(lock)
+        client.report("acquired", lock=path, node=node)
+        time.sleep(hold)
+        # The library does not notice that its znode was deleted.
+        lost = node is not None and client.zk.exists(node) is None
+        lock.release()
+        client.report("lost" if lost else "released", lock=path, node=node)
+        time.sleep(pause)
+
+    return behavior
+
+
+def lease(path, hold, pause):
+    def behavior(client):
+        semaphore = Semaphore(client.zk, path, identifier=client.name, max_leases=2)
+        client.report("waits", lock=path)
+        semaphore.acquire()
+        client.report("acquired", lock=path, node=semaphore.create_path)
+        time.sleep(hold)
+        semaphore.release()
+        client.report("released", lock=path, node=semaphore.create_path)
+        time.sleep(pause)
+
+    return behavior
+
+
+def candidate(path, term):
+    def behavior(client):
+        election = Election(client.zk, path, identifier=client.name)
+
+        def lead():
+            client.report("acquired", lock=path, node=client.lock_node(election.lock))
+            time.sleep(term)
+            client.report("released", lock=path)
+
+        client.report("waits", lock=path)
+        election.run(lead)
+        time.sleep(1)
+
+    return behavior
+
+
+def producer(make, path, interval, priority=lambda number: 100):
+    def behavior(client):
+        queue = make(client.zk, path)
+        number = 0
+        while True:
+            number += 1
+            if len(queue) < 200:
+                data = json.dumps({"number": number, "from": client.name}).encode()
+                queue.put(data, priority=priority(number))
+                client.report("enqueued", queue=path)
+            time.sleep(interval)
+
+    return behavior
+
+
+def queue_consumer(path, work):
+    def behavior(client):
+        queue = Queue(client.zk, path)
+        if queue.get() is None:
+            time.sleep(0.5)
+            return
+        client.report("took", queue=path)
+        time.sleep(work)
+        client.report("finished", queue=path)
+
+    return behavior
+
+
+def locking_consumer(path, work):
+    def behavior(client):
+        queue = LockingQueue(client.zk, path)
+        if queue.get(timeout=5) is None:
+            return
+        client.report("took", queue=path)
+        time.sleep(work)
+        client.report("finished" if queue.consume() else "failed", queue=path)
+
+    return behavior
+
+
+def stuck_consumer(path):
+    """Takes one item and never finishes it."""
+
+    def behavior(client):
+        queue = LockingQueue(client.zk, path)
+        if queue.get(timeout=5) is None:
+            return
+        client.report("took", queue=path)
+        while queue.holds_lock():
+            time.sleep(5)
+        client.report("lost", queue=path)
+
+    return behavior
+
+
+def transfer(first, second, patience):
+    """Holds one lock and waits for the other, which its counterpart holds, until one of them gives up."""
+
+    def behavior(client):
+        mine, other = Lock(client.zk, first, client.name), Lock(client.zk, second, client.name)
+        client.report("waits", lock=first)
+        with mine:
+            client.report("acquired", lock=first, node=client.lock_node(mine))
+            time.sleep(2)
+            client.report("waits", lock=second)
+            try:
+                other.acquire(timeout=patience)
+                client.report("acquired", lock=second, node=client.lock_node(other))
+                time.sleep(3)
+                other.release()
+                client.report("released", lock=second)
+            except LockTimeout:
+                client.report("gave_up", lock=second)
+        client.report("released", lock=first)
+        # Both clients must start at the same time, or they would not deadlock again.
+        time.sleep(DEADLOCK_PERIOD - (time.monotonic() - START) % DEADLOCK_PERIOD)
+
+    return behavior
+
+
+def main():
+    lock = lambda zk, path, name: Lock(zk, path, name)
+    read = lambda zk, path, name: ReadLock(zk, path, name)
+    write = lambda zk, path, name: WriteLock(zk, path, name)
+    for number in range(1, 5):
+        spawn(f"inventory-{number:02}", turns(lock, "/app/locks/inventory", 5, 1))
+    for number in range(1, 4):
+        spawn(f"catalog-reader-{number:02}", turns(read, "/app/rw/catalog", 12 + number, 3))
+    spawn("catalog-writer-01", turns(write, "/app/rw/catalog", 8, 20))
+    for number in range(1, 6):
+        spawn(f"uploader-{number:02}", lease("/app/semaphores/uploads", 10 + number, 1))
+    for number in range(1, 4):
+        spawn(f"leader-candidate-{number:02}", candidate("/app/election/leader", 120))
+    spawn("mailer-front", producer(Queue, "/jobs/mail", 1.0, lambda number: 10 if number % 10 == 0 else 100))
+    spawn("mailer-01", queue_consumer("/jobs/mail", 1.1))
+    spawn("gallery", producer(LockingQueue, "/jobs/thumbs", 5.0))
+    spawn("thumb-stuck", stuck_consumer("/jobs/thumbs"))
+    for number in range(1, 3):
+        spawn(f"thumb-maker-{number:02}", locking_consumer("/jobs/thumbs", 8))
+    # The first gives up after two thirds of the period, which resolves the deadlock until the next period.
+    spawn("transfer-01", transfer("/app/locks/account-a", "/app/locks/account-b", DEADLOCK_PERIOD * 2 / 3))
+    spawn("transfer-02", transfer("/app/locks/account-b", "/app/locks/account-a", DEADLOCK_PERIOD))
+    # The demo closes this pipe when it stops.
+    sys.stdin.read()
+    endings = [threading.Thread(target=end, args=(zk,), daemon=True) for zk in list(CLIENTS)]
+    for ending in endings:
+        ending.start()
+    limit = time.monotonic() + 2
+    for ending in endings:
+        ending.join(max(0, limit - time.monotonic()))
+    os._exit(0)
+
+
+main()

@@ -1,0 +1,201 @@
+//! Three queues in the format of Curator's `DistributedQueue`: a fast one with an item that always fails, a slow one whose items are
+//! locked while they are processed, and one whose backlog grows and drains.
+
+use std::time::Duration;
+
+use zookeeper_client::{Acls, CreateMode, Error};
+
+use crate::client::{Client, Clients};
+
+const WEBHOOKS: &str = "/jobs/webhooks";
+const IMPORTS: &str = "/jobs/imports";
+/// Curator's `lockPath`: a consumer creates a znode with the name of the item that it processes.
+const IMPORTS_LOCKS: &str = "/jobs/imports-locks";
+const AUDIT_QUEUE: &str = "/jobs/audit";
+/// Consumers fail on items that contain this text.
+const FAILING_ITEM: &str = "poison";
+/// Producers pause at this depth.
+const MAX_DEPTH: i32 = 500;
+
+pub(crate) fn start(clients: &Clients) {
+    let millis = Duration::from_millis;
+    clients.spawn("webhook-gateway", move |client| async move {
+        put(
+            &client,
+            WEBHOOKS,
+            &format!(r#"{{"deliver":"{FAILING_ITEM}","to":"an address that no longer exists"}}"#),
+        )
+        .await?;
+        produce(&client, WEBHOOKS, "delivery", millis(800)).await
+    });
+    for number in 1..=2 {
+        clients.spawn(format!("webhook-sender-{number:02}"), move |client| async move {
+            consume(&client, WEBHOOKS, None, millis(1_200)).await
+        });
+    }
+    clients.spawn("import-portal", move |client| async move {
+        produce(&client, IMPORTS, "spreadsheet", millis(7_000)).await
+    });
+    clients.spawn("importer-01", move |client| async move {
+        client.create_directory(IMPORTS_LOCKS).await?;
+        consume(&client, IMPORTS, Some(IMPORTS_LOCKS), millis(6_000)).await
+    });
+    clients.spawn("audit-writer", move |client| async move {
+        produce(&client, AUDIT_QUEUE, "entry", millis(1_000)).await
+    });
+    clients.spawn("audit-shipper", move |client| async move {
+        client.create_directory(AUDIT_QUEUE).await?;
+        loop {
+            tokio::time::sleep(Duration::from_secs(90)).await;
+            while consume_one(&client, AUDIT_QUEUE, None, millis(150)).await? {}
+        }
+    });
+}
+
+async fn produce(client: &Client, queue: &str, what: &str, interval: Duration) -> Result<(), Error> {
+    client.create_directory(queue).await?;
+    for number in 1_u64.. {
+        let depth = client.zookeeper.check_stat(queue).await?.map_or(0, |stat| stat.num_children);
+        if depth < MAX_DEPTH {
+            put(client, queue, &format!(r#"{{"{what}":{number},"from":"{}"}}"#, client.name)).await?;
+        }
+        tokio::time::sleep(interval).await;
+    }
+    Ok(())
+}
+
+async fn put(client: &Client, queue: &str, item: &str) -> Result<(), Error> {
+    client.create_directory(queue).await?;
+    let prefix = format!("{queue}/queue-");
+    let options = CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
+    let (_, sequence) = client.zookeeper.create(&prefix, &encode_item(item.as_bytes()), &options).await?;
+    client.log_item("enqueued", queue, &format!("{prefix}{sequence}"));
+    Ok(())
+}
+
+async fn consume(client: &Client, queue: &str, locks: Option<&str>, work: Duration) -> Result<(), Error> {
+    client.create_directory(queue).await?;
+    loop {
+        if !consume_one(client, queue, locks, work).await? {
+            let (children, _, watcher) = client.zookeeper.get_and_watch_children(queue).await?;
+            if children.is_empty() {
+                watcher.changed().await;
+            } else {
+                // Other consumers process them all.
+                tokio::time::sleep(Duration::from_millis(500)).await;
+            }
+        }
+    }
+}
+
+/// Processes the first item that no other consumer has locked. Returns whether there was one.
+///
+/// As in Curator, an item is deleted before it is processed, or afterwards if it is locked. An item that fails is moved to the end of
+/// the queue in one transaction, as with `ErrorMode.REQUEUE`.
+async fn consume_one(
+    client: &Client,
+    queue: &str,
+    locks: Option<&str>,
+    work: Duration,
+) -> Result<bool, Error> {
+    let zookeeper = &client.zookeeper;
+    let mut names = zookeeper.list_children(queue).await?;
+    names.sort_unstable();
+    for name in names {
+        let item = format!("{queue}/{name}");
+        let lock = locks.map(|locks| format!("{locks}/{name}"));
+        if let Some(lock) = &lock {
+            let ephemeral = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
+            match zookeeper.create(lock, client.name.as_bytes(), &ephemeral).await {
+                Ok(_) => {}
+                Err(Error::NodeExists) => continue,
+                Err(error) => return Err(error),
+            }
+        }
+        let result = process(client, queue, &item, lock.is_some(), work).await;
+        if let Some(lock) = &lock {
+            match zookeeper.delete(lock, None).await {
+                Ok(()) | Err(Error::NoNode) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        match result {
+            Ok(()) => return Ok(true),
+            // Another consumer or an operator has taken it.
+            Err(Error::NoNode) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(false)
+}
+
+async fn process(
+    client: &Client,
+    queue: &str,
+    item: &str,
+    locked: bool,
+    work: Duration,
+) -> Result<(), Error> {
+    let zookeeper = &client.zookeeper;
+    let (data, _) = zookeeper.get_data(item).await?;
+    let fails = decode_item(&data)
+        .and_then(|item| std::str::from_utf8(item).ok())
+        .is_none_or(|item| item.contains(FAILING_ITEM));
+    if !locked && !fails {
+        zookeeper.delete(item, None).await?;
+    }
+    client.log_item("took", queue, item);
+    tokio::time::sleep(work).await;
+    if fails {
+        let options = CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
+        let mut writer = zookeeper.new_multi_writer();
+        writer.add_delete(item, None)?;
+        writer.add_create(&format!("{queue}/queue-"), &data, &options)?;
+        writer.commit().await?;
+        client.log_item("failed", queue, item);
+        return Ok(());
+    }
+    if locked {
+        zookeeper.delete(item, None).await?;
+    }
+    client.log_item("finished", queue, item);
+    Ok(())
+}
+
+// An item in Curator's format: a version, then each item with its type and length, then an end mark.
+const VERSION: u32 = 0x0001_0001;
+const ITEM: u8 = 1;
+const END: u8 = 2;
+
+fn encode_item(item: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(item.len()).unwrap_or(u32::MAX);
+    [&VERSION.to_be_bytes()[..], &[ITEM], &length.to_be_bytes(), item, &[END]].concat()
+}
+
+/// Returns the first item.
+fn decode_item(data: &[u8]) -> Option<&[u8]> {
+    let rest = data.strip_prefix(&VERSION.to_be_bytes())?.strip_prefix(&[ITEM])?;
+    let (length, rest) = rest.split_first_chunk::<4>()?;
+    rest.get(..usize::try_from(u32::from_be_bytes(*length)).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn item_is_encoded_as_in_curator() {
+        let data = encode_item(b"ab");
+        assert_eq!(data, [0, 1, 0, 1, 1, 0, 0, 0, 2, b'a', b'b', 2]);
+        assert_eq!(decode_item(&data), Some(b"ab".as_slice()));
+    }
+
+    #[test]
+    fn other_data_has_no_item() {
+        for data in
+            [b"".as_slice(), b"format version: 4", &[0, 1, 0, 1], &[0, 1, 0, 1, 1, 255, 255, 255, 255, 0]]
+        {
+            assert_eq!(decode_item(data), None);
+        }
+    }
+}

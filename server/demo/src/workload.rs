@@ -1,0 +1,95 @@
+//! Real clients that use locks and queues, slowly enough for a person to follow.
+//!
+//! | path | what | by |
+//! |---|---|---|
+//! | `/app/locks/billing` | a mutex that is held for 20 minutes, 19 waiters | zookeeper-client, Curator's names |
+//! | `/app/locks/index` | a mutex with a new holder every second | zookeeper-client, Curator's names |
+//! | `/app/locks/report` | a mutex with two waiters | zookeeper-client, `lock-` |
+//! | `/app/locks/ledger` | a mutex with three waiters | zookeeper-client, `<host>-lock-` |
+//! | `/app/locks/schema` | a mutex without waiters | zookeeper-client, Curator's names |
+//! | `/app/locks/nightly` | a mutex that is free most of the time | zookeeper-client, Curator's names |
+//! | `/app/election/scheduler` | a latch with three candidates | zookeeper-client, `latch-` |
+//! | `/jobs/webhooks` | a fast queue with one item that always fails and comes back | Curator's format |
+//! | `/jobs/imports` | a slow queue whose items are locked while they are processed | Curator's format |
+//! | `/jobs/audit` | a queue whose backlog grows and drains | Curator's format |
+//! | `/app/locks/inventory`, `/app/rw/catalog`, `/app/semaphores/uploads`, `/app/election/leader` | lock, read/write lock, semaphore with 2 leases, election | kazoo |
+//! | `/jobs/mail`, `/jobs/thumbs` | a queue, and a locking queue with an item that is never finished | kazoo |
+//! | `/app/locks/account-a`, `/app/locks/account-b` | two sessions that deadlock for two minutes, every three minutes | kazoo |
+//!
+//! Every client has a session of its own, and writes its name as data if the library allows it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::client::Clients;
+use crate::client_log::ClientLog;
+use crate::kazoo::KazooClients;
+use crate::{locks, queues};
+
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// ZooKeeper's connect string.
+    pub connect: String,
+    /// A Python that can import kazoo. Default: `python3`.
+    pub python: Option<PathBuf>,
+    /// The time between two deadlocks, at least 18 seconds. Each lasts for two thirds of it.
+    pub deadlock_period: Duration,
+    pub client_log: ClientLog,
+}
+
+impl Options {
+    pub fn new(connect: impl Into<String>, client_log: ClientLog) -> Self {
+        let deadlock_period = Duration::from_secs(180);
+        Self { connect: connect.into(), python: None, deadlock_period, client_log }
+    }
+}
+
+/// The running clients. Dropping it stops them; [`Workload::stop`] also waits until their sessions are closed.
+#[derive(Debug)]
+pub struct Workload {
+    stop: CancellationToken,
+    tasks: TaskTracker,
+    kazoo: Result<KazooClients, String>,
+}
+
+impl Workload {
+    pub async fn start(options: Options) -> Self {
+        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let clients = Clients {
+            connect: options.connect.clone(),
+            log: options.client_log.clone(),
+            stop: stop.clone(),
+            tasks: tasks.clone(),
+        };
+        locks::start(&clients);
+        queues::start(&clients);
+        tasks.close();
+        Self { stop, tasks, kazoo: KazooClients::start(&options).await }
+    }
+
+    /// Why there are no kazoo clients, if so.
+    pub fn missing_kazoo(&self) -> Option<&str> {
+        self.kazoo.as_ref().err().map(String::as_str)
+    }
+
+    pub async fn stop(mut self) {
+        self.stop.cancel();
+        if let Ok(kazoo) = &mut self.kazoo {
+            kazoo.stop().await;
+        }
+        if tokio::time::timeout(STOP_TIMEOUT, self.tasks.wait()).await.is_err() {
+            tracing::warn!("some clients of the demo did not stop in time; their sessions will expire");
+        }
+    }
+}
+
+impl Drop for Workload {
+    fn drop(&mut self) {
+        self.stop.cancel();
+    }
+}
