@@ -1,0 +1,60 @@
+# Alert rules for the metrics of Zooscope. Add this file to `rule_files` in prometheus.yml, and the console to `scrape_configs`.
+groups:
+  - name: zooscope
+    rules:
+      - alert: ZooKeeperDeadlock
+        expr: zooscope_deadlocks > 0
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: Clients of {{ $labels.cluster }} are deadlocked
+          description: They wait for each other's locks and cannot continue. The page Waits shows them, and which lock to release.
+      - alert: ZooKeeperLockWait
+        expr: zooscope_lock_longest_wait_seconds > 60
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: A client of {{ $labels.cluster }} has waited {{ $value | humanizeDuration }} for a lock
+          description: The page Locks shows who holds it.
+      - alert: ZooKeeperQueueStuck
+        expr: sum by (cluster) (zooscope_findings{code=~"no_consumer|stuck_head"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} queues of {{ $labels.cluster }} do not move"
+          description: They have no consumer, or an item that their consumer cannot process. The page Queues shows them.
+      - alert: ZooKeeperFinding
+        expr: sum by (cluster, code) (zooscope_findings{severity="critical", code!~"deadlock|held_long|waiting_long"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Critical problem in {{ $labels.cluster }}: {{ $labels.code }}"
+          description: The page Findings explains it.
+      - alert: ZooKeeperUnreachable
+        expr: zooscope_live == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Zooscope cannot follow {{ $labels.cluster }}
+          description: ZooKeeper does not answer, or has no quorum.
+      - alert: ZooscopeDown
+        expr: absent(zooscope_build_info)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Prometheus gets no metrics from Zooscope
+          description: No problems of locks and queues are detected.
+      - alert: ZooscopeAlertsNotDelivered
+        expr: increase(zooscope_alerts_failed_total[5m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Zooscope cannot deliver its own alerts
+          description: "`zooscope test-alert` shows why."
