@@ -1,341 +1,361 @@
-//! Actions: a plan is made, a person reads it, and executing it makes no decisions.
+//! Actions on znodes: plan, review, execute.
 //!
-//! A plan is planned again when it is executed; if it is another one then, nothing is done. The intent is in the audit log,
-//! on disk, before anything is written to ZooKeeper, and the outcome after. An outcome that the connection took with it is
-//! decided by a write ([`marker`]), never by a read.
+//! A person reviews a plan before it is executed. Right before the execution, the action is planned again. If the plan has changed,
+//! nothing is done. The audit log contains the intent before anything is written to ZooKeeper, and the outcome afterwards.
+//!
+//! Only this module reads clusters without redaction. Its public functions redact their results.
 
-mod attempts;
-mod audit;
+mod acl;
+mod approvals;
 mod bulk;
-mod execute;
+mod commit_marker;
+mod executor;
 mod failpoint;
-mod marker;
-mod notes;
-mod perform;
-mod pursue;
-mod restore;
-mod settle;
-mod tickets;
+mod idempotency;
+mod planner;
+mod transaction;
 
-use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use zooscope_model::{Revision, plan_following, plan_restore};
-use zooscope_protocol::action::Executed;
-use zooscope_protocol::api::{ApprovalBody, Execute};
-use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode};
+use zooscope_model::Revision;
+use zooscope_protocol::action::{Confirmation, ExecutionResult, SetData};
+use zooscope_protocol::api::{ApprovalBody, AuditEntry, ExecuteRequest, PlanBody};
+use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role};
 
-use attempts::{Attempts, Begun};
-pub use audit::{Audit, AuditError, Broken, By, Filter, Image, Known, Note, Whole, verify};
-use bulk::Bulks;
-use execute::Mutator;
-pub use notes::archive_daily;
-pub use perform::resolve_open;
-use tickets::{Taken, Tickets};
+pub use approvals::{decide_approval, list_approvals};
+pub use executor::resolve_open_actions;
 
-use crate::app::{App, Watched};
-use crate::auth::approvals::{Ask, Grant};
-use crate::auth::deed::{self, Deed};
-use crate::auth::policy::Demands;
-use crate::auth::{Evidence, Permit, Principal};
-use crate::config;
-use crate::telemetry::chain;
+use crate::app::ClusterContext;
+use crate::audit::new_action;
+use crate::auth::approvals::{ApprovalRequest, Approvals};
+use crate::auth::permission::{self, Permission};
+use crate::auth::policy::Requirements;
+use crate::auth::visibility::VisibleRevision;
+use crate::auth::{Justification, Permit};
+use crate::lease::{Lease, LeaseStore};
+use crate::mirror::Mirror;
+use bulk::BulkJobs;
+use executor::Execution;
+use idempotency::{IdempotencyKeys, KeyStatus};
 
-/// Plans, executions and their audit log.
+/// Permits reading hidden znodes and masked data, which decide who holds a lock. Only this module can create it.
+#[derive(Debug, Clone, Copy)]
+pub struct FullAccess(());
+
+const FULL_ACCESS: FullAccess = FullAccess(());
+
+/// What the server remembers about actions. The methods of [`ClusterContext`] use it.
 #[derive(Debug)]
 pub struct Actions {
-    tickets: Tickets,
-    audit: Audit,
-    attempts: Attempts,
-    bulks: Bulks,
-    /// What writes to ZooKeeper; a console that acts on nothing has none.
-    mutator: Option<Mutator>,
+    /// The actions of the plans that people are reviewing.
+    pending_plans: LeaseStore<PlanKey, Action>,
+    approvals: Approvals,
+    idempotency_keys: IdempotencyKeys,
+    bulk_jobs: BulkJobs,
 }
 
-/// Why an execution was answered with a problem.
+/// The digest, the cluster, and the subject of the person who can execute the plan.
+type PlanKey = (String, String, String);
+
+/// How long a plan can be executed.
+const PLAN_LIFETIME: Duration = Duration::from_secs(120);
+
+/// Why a plan was not executed.
 #[derive(Debug)]
-pub enum Refused {
-    /// For this reason.
-    Because(Refusal),
-    /// The plan is another one now.
+pub enum ExecuteError {
+    Refused(Refusal),
+    /// Contains the new plan, which must be reviewed.
     PlanChanged(Box<Plan>),
-    /// It waits for the approval of another person.
-    Waits(Box<ApprovalBody>),
+    AwaitsApproval(Box<ApprovalBody>),
 }
 
-impl From<Refusal> for Refused {
+impl From<Refusal> for ExecuteError {
     fn from(refusal: Refusal) -> Self {
-        Self::Because(refusal)
+        Self::Refused(refusal)
+    }
+}
+
+impl Default for Actions {
+    fn default() -> Self {
+        Self {
+            pending_plans: LeaseStore::new(PLAN_LIFETIME),
+            approvals: Approvals::default(),
+            idempotency_keys: IdempotencyKeys::default(),
+            bulk_jobs: BulkJobs::default(),
+        }
     }
 }
 
 impl Actions {
-    /// Opens the audit log in this folder, which is made if it is not there.
-    pub fn open(data_dir: &Path, told: &config::Audit, read_only: bool) -> Result<Self, AuditError> {
-        Ok(Self {
-            tickets: Tickets::default(),
-            audit: Audit::open(data_dir, told)?,
-            attempts: Attempts::default(),
-            bulks: Bulks::default(),
-            mutator: Mutator::new(read_only),
-        })
+    /// Discards all plans and approvals that were not used yet, because they were made under an older policy.
+    pub fn invalidate(&self) {
+        self.pending_plans.clear();
+        self.bulk_jobs.invalidate();
+        self.approvals.invalidate_all();
     }
 
-    /// Plans an action on the newest revision, to be executed within two minutes, and says what is demanded of who does it. The
-    /// servers are asked first where the plan depends on who is connected or watches what.
-    pub async fn plan(
-        &self,
-        app: &App,
-        watched: &Watched,
-        action: &Action,
-        who: &Principal,
-    ) -> Result<(Plan, Demands), Refusal> {
-        let name = &watched.cluster.name;
-        // Whoever may not do it is not told why it could not be done either.
-        self.may_name(app, who, action, name).await?;
-        let revision = settle::revision(watched, action).await;
-        may_act(&revision)?;
-        let action = settle::settled(app, &revision, action)?;
-        // The configuration may have added a path, which a refusal would name.
-        self.may_name(app, who, &action, name).await?;
-        let plan = self.planned(watched, &revision, &action).await?;
-        let demands = match app.authority.allowed(who, &Deed::of(&action), &deed::touched(&plan), name) {
-            Ok(demands) => demands,
-            Err(refusal) => {
-                return Err(self.denied(who, action.name(), Some(name), action.path(), refusal).await);
-            }
-        };
-        app.authority.keeps_protected(&plan, name)?;
-        self.tickets.issue(&plan, name, &who.subject);
-        Ok((plan, demands))
+    /// Increases when a request for approval is made, decided or used.
+    pub fn approval_change_count(&self) -> u64 {
+        self.approvals.change_count()
+    }
+}
+
+impl ClusterContext {
+    /// Plans an action, and returns what the policy requires to execute it.
+    pub async fn plan(&self, action: &Action) -> Result<PlanBody, Refusal> {
+        let mut planned = self.plan_unredacted(action).await;
+        match &mut planned {
+            Ok(body) => self.redact_plan(&mut body.plan),
+            Err(refusal) => self.visible_revision().redact_refusal(action, refusal),
+        }
+        planned
     }
 
-    /// Executes a plan that was reviewed. A key that was used before gets the answer that it got then.
+    /// Executes a reviewed plan. Requests with the same idempotency key have the same result.
     pub async fn execute(
         &self,
-        app: &App,
-        watched: &Watched,
         digest: &str,
-        request: Execute,
-        who: &Principal,
-    ) -> Result<Executed, Refused> {
-        check(&request)?;
-        let name = format!("{}/{digest}", watched.cluster.name);
-        let attempt = match self.attempts.begin(&own_key(who, &request), &name)? {
-            Begun::Now(attempt) => attempt,
-            Begun::Before(executed) => return Ok(self.decided(*executed).await),
+        request: &ExecuteRequest,
+    ) -> Result<ExecutionResult, ExecuteError> {
+        validate(request)?;
+        // The keys of different people are independent, so that nobody learns the result of another person.
+        let key = format!("{}/{}", self.principal.subject, request.idempotency_key);
+        let keys = &self.app.actions.idempotency_keys;
+        let attempt = match keys.begin(&key, &format!("{}/{digest}", self.name()))? {
+            KeyStatus::New(attempt) => attempt,
+            KeyStatus::Finished(result) => return Ok(self.with_final_outcome(*result).await),
         };
-        let (plan, ticket) = self.reviewed(app, watched, digest, who).await?;
-        if plan.is_always_typed() && !plan.confirm.accepts(&request.confirm) {
-            let detail = format!("what was typed is not {}; nothing was done", plan.confirm.what);
-            return Err(Refusal::new(RefusalCode::NotConfirmed, detail).into());
-        }
-        let permit = self.permit(app, watched, &plan, &request, who).await?;
-        let executed = self.perform(app, watched, plan, &request, who, permit).await?;
-        // Refused, it may be tried again as it is; else it was for once.
-        if let Some(ticket) = ticket.filter(|_| executed.outcome != Outcome::Refused) {
-            ticket.spend();
-        }
-        attempt.end(executed.clone());
-        Ok(executed)
-    }
-
-    /// No plan that was shown can be executed any more, nor a bulk begun that was planned.
-    pub fn void_plans(&self) {
-        self.tickets.void();
-        self.bulks.void();
-    }
-
-    /// An answer of before, with how it ended where that was not known then.
-    async fn decided(&self, executed: Executed) -> Executed {
-        if executed.outcome != Outcome::Unknown {
-            return executed;
-        }
-        let action = self.audit.action(&executed.audit_id).await.ok().flatten();
-        let newest = action.and_then(|action| action.lines.into_iter().rfind(|line| line.outcome.is_some()));
-        let Some(line) = newest else { return executed };
-        match line.outcome.as_deref() {
-            Some("done") => Executed { outcome: Outcome::Done, ..executed },
-            Some("refused") => {
-                let detail = line.detail.unwrap_or_default();
-                let refusal = Some(Refusal::new(RefusalCode::Unreachable, detail));
-                Executed { outcome: Outcome::Refused, refusal, ..executed }
+        let (action, lease) = self.reviewed_action(digest)?;
+        let mut result = self.execute_unredacted(&action, digest, request, &key).await;
+        match &mut result {
+            Ok(ExecutionResult { refusal: Some(refusal), .. }) | Err(ExecuteError::Refused(refusal)) => {
+                self.visible_revision().redact_refusal(&action, refusal);
             }
-            _ => executed,
+            Err(ExecuteError::PlanChanged(plan)) => self.redact_plan(plan),
+            Err(ExecuteError::AwaitsApproval(approval)) => self.redact_plan(&mut approval.plan),
+            Ok(_) => {}
         }
+        let result = result?;
+        // A refused plan can be executed again, because nothing was changed.
+        if let Some(lease) = lease.filter(|_| result.outcome != Outcome::Refused) {
+            lease.consume();
+        }
+        attempt.finish(result.clone());
+        Ok(result)
     }
 
-    /// The audit log.
-    pub fn audit(&self) -> &Audit {
-        &self.audit
+    async fn plan_unredacted(&self, action: &Action) -> Result<PlanBody, Refusal> {
+        // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+        self.record_if_denied(action, self.check_action(action)).await?;
+        self.refresh_watchers(action).await;
+        let revision = self.live_revision(action).await?;
+        let action = self.resolve_defaults(&revision, action)?;
+        // Again, because the configuration may have added a path.
+        self.record_if_denied(&action, self.check_action(&action)).await?;
+        let plan = self.make_plan(&revision, &action).await?;
+        self.add_pending(plan).await
     }
 
-    /// The right to execute a plan, once, and who approved it where that was demanded. Where another person must approve it and has not, that is asked for.
-    async fn permit(
+    /// Repeats the plan on the newest revision, and executes it if it is still the same.
+    async fn execute_unredacted(
         &self,
-        app: &App,
-        watched: &Watched,
-        plan: &Plan,
-        request: &Execute,
-        who: &Principal,
-    ) -> Result<(Permit, Option<String>), Refused> {
-        let name = &watched.cluster.name;
-        app.authority.keeps_protected(plan, name)?;
-        let (deeds, paths) = (Deed::of(&plan.action), deed::touched(plan));
-        let (reason, ticket) = (request.reason.trim(), request.ticket.as_deref().map(str::trim));
-        let ask = Ask { cluster: name, plan, reason, ticket };
-        let grant = app.approvals.take(who, ask)?;
-        let evidence = Evidence {
-            reason,
-            ticket,
-            typed: plan.confirm.accepts(&request.confirm),
-            approved: grant.is_some(),
-        };
-        match app.authority.authorize(who, &deeds, &paths, name, &evidence) {
-            Ok(permit) => Ok((permit, grant.map(Grant::spend))),
-            Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
-                let (body, new) = app.approvals.ask(who, ask)?;
-                if new {
-                    let said =
-                        format!("ask for approval of {} ({}): {reason}", plan.action.name(), plan.digest);
-                    let note = self.note_intent(who, "approval", said).await?;
-                    self.note_outcome(note, None).await;
-                }
-                Err(Refused::Waits(Box::new(body)))
-            }
-            Err(refusal) => {
-                tracing::warn!(
-                    subject = who.subject,
-                    cluster = name,
-                    deed = plan.action.name(),
-                    code = ?refusal.code,
-                    "an action was refused"
-                );
-                Err(self
-                    .denied(who, plan.action.name(), Some(name), plan.action.path(), refusal)
-                    .await
-                    .into())
-            }
-        }
-    }
-
-    /// Refuses whoever may not do an action at what it names, before anything is told of that.
-    async fn may_name(
-        &self,
-        app: &App,
-        who: &Principal,
         action: &Action,
-        cluster: &str,
-    ) -> Result<(), Refusal> {
-        let (deeds, named) = (Deed::of(action), deed::named(action));
-        let allowed = if named.is_empty() {
-            app.authority.allowed_somewhere(who, &deeds, cluster)
-        } else {
-            app.authority.allowed(who, &deeds, &named, cluster).map(drop)
-        };
-        match allowed {
-            Ok(()) => Ok(()),
-            Err(refusal) => Err(self.denied(who, action.name(), Some(cluster), action.path(), refusal).await),
+        digest: &str,
+        request: &ExecuteRequest,
+        key: &str,
+    ) -> Result<ExecutionResult, ExecuteError> {
+        self.record_if_denied(action, self.check_action(action)).await?;
+        let revision = self.live_revision(action).await?;
+        let plan = self.make_plan(&revision, action).await?;
+        if plan.digest != digest {
+            let changed = self.add_pending(plan).await?;
+            return Err(ExecuteError::PlanChanged(Box::new(changed.plan)));
         }
+        if plan.always_needs_confirmation() {
+            check_confirmation(&plan.confirm, request)?;
+        }
+        let (permit, approved_by) = self.authorize(&plan, request).await?;
+        let audit_id = commit_marker::operation_id(self.name(), &plan.digest, key);
+        let mut entry = self.audit_entry(&plan, request, &audit_id);
+        entry.detail = approved_by.map(|by| format!("approved by {by}"));
+        let execution = Execution::new(self, plan, entry, permit).await?;
+        Ok(execution.run(self).await?)
     }
 
-    /// The plan behind a digest, planned again on the newest revision, if it is still the same.
-    async fn reviewed(
-        &self,
-        app: &App,
-        watched: &Watched,
-        digest: &str,
-        who: &Principal,
-    ) -> Result<(Plan, Option<Taken<'_>>), Refused> {
-        let name = &watched.cluster.name;
-        // As long as one is at it, nobody else has it.
-        let ticket = self.tickets.take(digest, name, &who.subject);
-        let action = ticket.as_ref().and_then(|ticket| ticket.action().cloned());
-        let action = action.or_else(|| app.approvals.action(who, name, digest)).ok_or_else(|| {
-            let detail = "you have no plan with this digest, or it was executed or is older than two minutes; plan again";
+    /// Lets the caller execute a plan, unless the policy forbids it.
+    async fn add_pending(&self, plan: Plan) -> Result<PlanBody, Refusal> {
+        let requirements = self.record_if_denied(&plan.action, self.check_plan(&plan)).await?;
+        let key = (plan.digest.clone(), self.name().to_owned(), self.principal.subject.clone());
+        self.app.actions.pending_plans.lock().insert(key, plan.action.clone());
+        Ok(PlanBody { plan, requirements: requirements.into() })
+    }
+
+    /// The action of a reviewed plan. The lease prevents that it is executed twice at a time.
+    fn reviewed_action(&self, digest: &str) -> Result<(Action, Option<Lease<'_, PlanKey, Action>>), Refusal> {
+        let (actions, principal) = (&self.app.actions, &self.principal);
+        let key = (digest.to_owned(), self.name().to_owned(), principal.subject.clone());
+        if let Some(lease) = actions.pending_plans.lease(key) {
+            return Ok((lease.value.clone(), Some(lease)));
+        }
+        // A request for approval lives longer than the plan.
+        let action = actions.approvals.requested_action(principal, self.name(), digest).ok_or_else(|| {
+            let detail =
+                "this plan does not exist, was already executed, or is older than two minutes; plan again";
             Refusal::new(RefusalCode::UnknownPlan, detail)
         })?;
-        // Whoever may not do it is not told what it would be now either.
-        self.may_name(app, who, &action, name).await?;
-        let revision = settle::revision(watched, &action).await;
-        may_act(&revision)?;
-        let plan = self.planned(watched, &revision, &action).await?;
-        if plan.digest == digest {
-            return Ok((plan, ticket));
-        }
-        self.tickets.issue(&plan, name, &who.subject);
-        Err(Refused::PlanChanged(Box::new(plan)))
+        Ok((action, None))
     }
 
-    /// Whether a plan is still what would be done.
-    pub async fn still(&self, watched: &Watched, plan: &Plan) -> bool {
-        let revision = settle::revision(watched, &plan.action).await;
-        let now = self.planned(watched, &revision, &plan.action).await;
-        matches!(now, Ok(now) if now.digest == plan.digest)
-    }
-
-    /// The plan of an action on a revision.
-    async fn planned(
+    /// Returns the permit for a plan, and who approved it if that was required. Requests the approval if it is missing.
+    async fn authorize(
         &self,
-        watched: &Watched,
-        revision: &Revision,
-        action: &Action,
-    ) -> Result<Plan, Refusal> {
-        let cluster = &watched.cluster.name;
-        match action {
-            Action::Restore(restore) => {
-                let kept = restore::kept(&self.audit, cluster, restore).await?;
-                plan_restore(revision, cluster, action, &kept.iter().map(restore::told).collect::<Vec<_>>())
+        plan: &Plan,
+        request: &ExecuteRequest,
+    ) -> Result<(Permit, Option<String>), ExecuteError> {
+        let (app, principal, cluster) = (&self.app, &self.principal, self.name());
+        app.authorizer.check_plan(principal, plan, cluster)?;
+        let (reason, ticket) = (request.reason.trim(), request.ticket.as_deref().map(str::trim));
+        let approval = ApprovalRequest { cluster, plan, reason, ticket };
+        let grant = app.actions.approvals.take_grant(principal, approval)?;
+        let justification = Justification {
+            reason,
+            ticket,
+            confirmed: plan.confirm.accepts(&request.confirm),
+            approved: grant.is_some(),
+        };
+        let (permissions, paths) = (Permission::for_action(&plan.action), permission::affected_paths(plan));
+        let permit = app.authorizer.authorize(principal, &permissions, &paths, cluster, &justification);
+        match self.record_if_denied(&plan.action, permit).await {
+            Ok(permit) => Ok((permit, grant.and_then(|grant| grant.consume().decided_by))),
+            Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
+                let (body, is_new) = app.actions.approvals.request(principal, approval)?;
+                if is_new {
+                    let detail =
+                        format!("request approval of {} ({}): {reason}", plan.action.name(), plan.digest);
+                    let event = app.audit.record_event_intent(principal, "approval", detail).await?;
+                    app.audit.record_event_outcome(event, None).await;
+                }
+                Err(ExecuteError::AwaitsApproval(Box::new(body)))
             }
-            action => plan_following(revision, cluster, action),
+            Err(refusal) => {
+                let (subject, action) = (&principal.subject, plan.action.name());
+                tracing::warn!(subject, cluster, action, code = ?refusal.code, "an action was refused");
+                Err(refusal.into())
+            }
         }
+    }
+
+    /// Checks the permission for the paths that an action names.
+    fn check_action(&self, action: &Action) -> Result<(), Refusal> {
+        let (permissions, paths) = (Permission::for_action(action), permission::named_paths(action));
+        let authorizer = &self.app.authorizer;
+        if paths.is_empty() {
+            return authorizer.check_anywhere(&self.principal, &permissions, self.name());
+        }
+        authorizer.check(&self.principal, &permissions, &paths, self.name())?;
+        let visibility = authorizer.visibility(&self.principal, self.name());
+        match action {
+            // Replacing data by the same data is refused, so they could guess it.
+            Action::SetData(SetData { target, .. }) if !visibility.can_see_data(&target.path) => {
+                let detail = "you cannot see the data of this znode, so you cannot replace it";
+                Err(Refusal::new(RefusalCode::Forbidden, detail))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the permission for everything that a plan affects, and returns what the policy requires to execute it.
+    fn check_plan(&self, plan: &Plan) -> Result<Requirements, Refusal> {
+        let (permissions, paths) = (Permission::for_action(&plan.action), permission::affected_paths(plan));
+        let authorizer = &self.app.authorizer;
+        let requirements = authorizer.check(&self.principal, &permissions, &paths, self.name())?;
+        authorizer.check_plan(&self.principal, plan, self.name())?;
+        Ok(requirements)
+    }
+
+    async fn record_if_denied<T>(&self, action: &Action, result: Result<T, Refusal>) -> Result<T, Refusal> {
+        let (kind, path) = (action.name(), action.path());
+        self.app.audit.record_if_denied(&self.principal, kind, Some(self.name()), path, result).await
+    }
+
+    /// Replaces an unknown outcome by the one that was determined later.
+    async fn with_final_outcome(&self, result: ExecutionResult) -> ExecutionResult {
+        if result.outcome != Outcome::Unknown {
+            return result;
+        }
+        let action = self.app.audit.action(&result.audit_id).await.ok().flatten();
+        let last = action.and_then(|action| action.lines.into_iter().rfind(|entry| entry.outcome.is_some()));
+        let Some(last) = last else { return result };
+        match last.outcome.as_deref() {
+            Some("done") => ExecutionResult { outcome: Outcome::Done, ..result },
+            Some("refused") => {
+                let mut refusal = Refusal::new(RefusalCode::Unreachable, last.detail.unwrap_or_default());
+                self.visible_revision().redact_text(None, &mut refusal.detail);
+                ExecutionResult { outcome: Outcome::Refused, refusal: Some(refusal), ..result }
+            }
+            _ => result,
+        }
+    }
+
+    /// The common part of the audit entries of an execution.
+    fn audit_entry(&self, plan: &Plan, request: &ExecuteRequest, audit_id: &str) -> AuditEntry {
+        let ticket = request.ticket.as_deref().map(str::trim).filter(|ticket| !ticket.is_empty());
+        AuditEntry {
+            cluster: self.name().to_owned(),
+            reason: Some(request.reason.trim().to_owned()),
+            ticket: ticket.map(str::to_owned),
+            ..new_action(&self.principal, audit_id, plan.action.name())
+        }
+    }
+
+    fn redact_plan(&self, plan: &mut Plan) {
+        self.visible_revision().redact_plan(plan);
+        // As in the ACL of a znode, the hashes are for administrators.
+        if self.principal.role < Role::Admin {
+            plan.remove_password_hashes();
+        }
+    }
+
+    fn mirror(&self) -> &Mirror {
+        self.cluster.mirror(FULL_ACCESS)
+    }
+
+    fn visible_revision(&self) -> Arc<VisibleRevision> {
+        self.visible().revision()
     }
 }
 
-/// The ticket that was given.
-fn ticket(request: &Execute) -> Option<String> {
-    let ticket = request.ticket.as_deref().map(str::trim);
-    ticket.filter(|ticket| !ticket.is_empty()).map(str::to_owned)
-}
-
-fn no_audit(error: &AuditError) -> Refusal {
-    tracing::error!(error = %chain(error), "the audit log cannot be written");
-    let detail = "the audit log cannot be written, so nothing was done; look at the server's log";
-    Refusal::new(RefusalCode::NoAudit, detail)
-}
-
-fn read_only() -> Refusal {
-    let detail = "this console was started with --read-only; nothing can be changed with it";
-    Refusal::new(RefusalCode::ReadOnly, detail)
-}
-
-/// The name of an attempt: one person's key is not another's, who may not be told how it ended.
-fn own_key(who: &Principal, request: &Execute) -> String {
-    format!("{}/{}", who.subject, request.idempotency_key)
-}
-
-fn may_act(revision: &Revision) -> Result<(), Refusal> {
-    if !revision.info.status.may_act() {
-        let detail =
-            "the mirror is not live, so what is shown may be old; wait until the cluster is live again";
+fn check_live(revision: &Revision) -> Result<(), Refusal> {
+    if !revision.info.status.allows_actions() {
+        let detail = "the console is not up to date with the cluster; wait until its status is live again";
         return Err(Refusal::new(RefusalCode::NotLive, detail));
     }
     Ok(())
 }
 
-fn check(request: &Execute) -> Result<(), Refusal> {
+fn check_confirmation(confirmation: &Confirmation, request: &ExecuteRequest) -> Result<(), Refusal> {
+    if !confirmation.accepts(&request.confirm) {
+        let detail = format!("`confirm` does not match {}; nothing was done", confirmation.what);
+        return Err(Refusal::new(RefusalCode::NotConfirmed, detail));
+    }
+    Ok(())
+}
+
+fn validate(request: &ExecuteRequest) -> Result<(), Refusal> {
     let reason = request.reason.trim().chars().count();
     if !(3..=500).contains(&reason) {
-        return Err(Refusal::new(RefusalCode::NoReason, "`reason` says why, in 3 to 500 characters"));
+        return Err(Refusal::new(RefusalCode::NoReason, "`reason` must have 3 to 500 characters"));
     }
     let key = &request.idempotency_key;
-    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    if key.is_empty() || key.len() > 64 || !key.chars().all(fits) {
-        let detail = "`idempotency_key` is 1 to 64 letters, digits, '-' and '_'";
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    if key.is_empty() || key.len() > 64 || !key.chars().all(is_valid) {
+        let detail = "`idempotency_key` must have 1 to 64 letters, digits, '-' and '_'";
         return Err(Refusal::new(RefusalCode::BadRequest, detail));
     }
     let ticket = request.ticket.as_deref().unwrap_or_default();
     if ticket.chars().count() > 100 || ticket.chars().any(char::is_control) {
-        let detail = "`ticket` is at most 100 characters on one line";
+        let detail = "`ticket` must be one line of at most 100 characters";
         return Err(Refusal::new(RefusalCode::BadRequest, detail));
     }
     Ok(())

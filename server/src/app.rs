@@ -1,5 +1,6 @@
-//! The handles that a request may use.
+//! The state of the server.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,129 +8,380 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_model::{Revision, unchecked_locks};
-use zooscope_protocol::{Action, Timestamp, View};
+use zooscope_protocol::api::JournalPage;
+use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod};
+use zooscope_protocol::view::Journal;
+use zooscope_protocol::{
+    AclEntry, Action, Bytes, Event, Node, Refusal, RefusalCode, Role, Stat, Timestamp, View, ZnodePath,
+};
 
-use crate::actions::Actions;
-use crate::auth::approvals::Approvals;
-use crate::auth::{Authority, Gate};
-use crate::clock;
+use crate::actions::{Actions, FullAccess};
+use crate::audit::AuditLog;
+use crate::auth::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
+use crate::auth::{
+    Authenticator, Authorizer, Justification, Permission, Permit, Principal, Visibility, root_scope,
+};
 use crate::config::{Cluster, Config};
-use crate::live::{Projections, Streams};
 use crate::metrics::Metrics;
-use crate::mirror::Mirror;
+use crate::mirror::{ChangeReceiver, EarlierValue, Mirror, MirrorStats, StoredZnode};
+use crate::quota::Quota;
 use crate::recipes::Recipes;
-use crate::roster::{self, Attention};
+use crate::recorder::{ContentionQuery, Direction, IncidentRecord, Monitor, Recorder};
+use crate::session_info::{self, Demand};
+use crate::stream::{Streams, ViewCache};
+use crate::{clock, zookeeper};
 
-/// The only state of the router.
-#[derive(Debug, Clone)]
-pub struct App(Arc<Handles>);
+/// The state that all requests share.
+pub type App = Arc<AppState>;
 
-/// What is behind it.
 #[derive(Debug)]
-pub struct Handles {
-    /// What the server was told.
+pub struct AppState {
     pub config: Config,
-    /// The clusters, in the order of the configuration.
-    pub clusters: Vec<Watched>,
-    /// Plans, executions and their audit log.
+    /// In the order of the configuration.
+    pub clusters: Vec<MirroredCluster>,
     pub actions: Actions,
-    /// Who lets people and programs in.
-    pub gate: Arc<Gate>,
-    /// Who decides what somebody may do.
-    pub authority: Authority,
-    /// What waits for the approval of another person.
-    pub approvals: Approvals,
-    /// The declared recipes.
+    pub audit: AuditLog,
+    pub authenticator: Arc<Authenticator>,
+    pub authorizer: Arc<Authorizer>,
     pub recipes: Recipes,
-    /// The streams that are open, by person.
     pub streams: Streams,
-    /// Views that several browsers share.
-    pub projections: Projections,
-    /// What is counted.
+    /// The running exports of znodes.
+    pub exports: Quota<()>,
+    /// The running searches of each user, and as `""` all of them.
+    pub searches: Quota<String>,
+    pub view_cache: ViewCache,
     pub metrics: Metrics,
-    /// Tasks that the server waits for when it stops.
+    /// The server waits for these tasks when it stops.
     pub tasks: TaskTracker,
-    /// Told when the server stops.
+    /// Cancelled when the server stops.
     pub stop: CancellationToken,
 }
 
-/// A cluster and its mirror.
-#[derive(Debug, Clone)]
-pub struct Watched {
-    /// What was configured.
-    pub cluster: Cluster,
-    /// Its mirror.
-    pub mirror: Mirror,
-    /// Where to say that somebody looks at its sessions.
-    pub attention: Attention,
-}
-
-impl Watched {
-    /// How long a request waits for the servers to tell.
-    const PATIENCE: Duration = Duration::from_millis(1_500);
-    /// How long an action waits for the watches that show whether a holder holds. They are asked for at most once a second, and
-    /// sometimes twice.
-    const HOLDER_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
-
-    /// Says that somebody looks at this view, and waits briefly until what the servers tell for it is fresh; returns the newest
-    /// revision in any case.
-    pub async fn asked(&self, view: &View) -> Arc<Revision> {
-        self.attention.look(view);
-        let revision = self.mirror.current();
-        if !revision.info.status.may_act() {
-            // What the servers tell is published only while the mirror is live.
-            return revision;
-        }
-        let oldest = Timestamp(clock::now().0 - i64::try_from(roster::EVERY.as_millis()).unwrap_or_default());
-        self.mirror
-            .settled(Self::PATIENCE, |revision| {
-                let watches = match view {
-                    View::Lock { path } => revision.roster.watches.get(path).map(|watches| watches.at),
-                    _ => Some(revision.roster.at),
-                };
-                revision.roster.at >= oldest && watches.is_some_and(|at| at >= oldest)
-            })
-            .await
+impl AppState {
+    pub fn cluster(&self, name: &str) -> Option<&MirroredCluster> {
+        self.clusters.iter().find(|cluster| cluster.config.name == name)
     }
 
-    /// Asks the servers for the watches of the locks that an action releases, until they show whether the holders hold, or time is
-    /// up. Returns the newest revision in any case.
-    pub async fn checked(&self, action: &Action) -> Arc<Revision> {
+    pub fn visible(&self, cluster: &MirroredCluster, principal: &Principal) -> VisibleCluster {
+        let visibility = self.authorizer.visibility(principal, &cluster.config.name);
+        VisibleCluster { cluster: cluster.clone(), visibility, role: principal.role }
+    }
+
+    pub fn visible_clusters(&self, principal: &Principal) -> impl Iterator<Item = VisibleCluster> {
+        self.clusters.iter().map(move |cluster| self.visible(cluster, principal))
+    }
+
+    /// Authorizes a change of the console itself, and records a denial in the audit log.
+    pub async fn authorize_change(
+        &self,
+        principal: &Principal,
+        permission: Permission,
+        kind: &'static str,
+        reason: &str,
+    ) -> Result<Permit, Refusal> {
+        let justification = Justification { reason, ..Justification::default() };
+        let permissions = BTreeSet::from([permission]);
+        let permit = self.authorizer.authorize(principal, &permissions, &root_scope(), "*", &justification);
+        self.audit.record_if_denied(principal, kind, None, None, permit).await
+    }
+
+    /// Frees the restricted revisions that nobody reads any more.
+    pub async fn drop_unused_revisions(self: Arc<Self>) {
+        let mut minutes = tokio::time::interval(Duration::from_secs(60));
+        while self.stop.run_until_cancelled(minutes.tick()).await.is_some() {
+            self.clusters.iter().for_each(|cluster| cluster.visible.drop_unused());
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct MirroredCluster {
+    pub config: Cluster,
+    /// Requests session details from ZooKeeper's servers.
+    pub session_info: Demand,
+    mirror: Mirror,
+    monitor: Arc<Monitor>,
+    recorder: Recorder,
+    /// The newest revision as restricted users see it.
+    visible: Arc<VisibleRevisions>,
+}
+
+/// The cluster that a request names, and its caller.
+#[derive(Debug, Clone)]
+pub struct ClusterContext {
+    pub app: App,
+    pub cluster: MirroredCluster,
+    pub principal: Principal,
+}
+
+/// A cluster as a caller may see it. HTTP handlers and the stream read clusters only through it.
+#[derive(Debug)]
+pub struct VisibleCluster {
+    cluster: MirroredCluster,
+    visibility: Visibility,
+    role: Role,
+}
+
+impl MirroredCluster {
+    pub fn new(
+        config: Cluster,
+        mirror: Mirror,
+        session_info: Demand,
+        recorder: Recorder,
+        monitor: Arc<Monitor>,
+    ) -> Self {
+        Self { config, session_info, mirror, recorder, monitor, visible: Arc::default() }
+    }
+
+    /// Stops the alerts of an incident until a time; `None` allows them again.
+    pub fn mute_incident(&self, incident: u64, until: Option<Timestamp>) {
+        self.monitor.mute(incident, until);
+    }
+
+    /// The whole mirror, for actions only. Everything else reads a [`VisibleCluster`].
+    pub fn mirror(&self, _: FullAccess) -> &Mirror {
+        &self.mirror
+    }
+
+    pub fn stats(&self) -> MirrorStats {
+        self.mirror.stats()
+    }
+
+    pub fn changes(&self) -> ChangeReceiver {
+        self.mirror.changes()
+    }
+
+    /// How long a request waits for session details.
+    const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
+    /// How long an action waits for the watches of a lock. Two queries may be needed, one second apart.
+    const HOLDER_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+
+    /// Requests the session details that a view shows and waits briefly for them.
+    pub async fn refresh_session_info(&self, view: &View) {
+        self.session_info.request(view);
+        if !self.mirror.current().info.status.allows_actions() {
+            // Session details are published only while the cluster is connected.
+            return;
+        }
+        let oldest = earlier(session_info::POLL_INTERVAL);
+        let is_fresh = |revision: &Revision| {
+            let report = &revision.session_report;
+            let watches = match view {
+                View::Lock { path } => report.watches.get(path).map(|watches| watches.at),
+                _ => Some(report.at),
+            };
+            report.at >= oldest && watches.is_some_and(|at| at >= oldest)
+        };
+        self.mirror.wait_for(Self::SESSION_INFO_TIMEOUT, is_fresh).await;
+    }
+
+    /// Queries the watches of the locks that an action releases until they show whether the holders would react, or time is up.
+    pub async fn refresh_lock_watches(&self, action: &Action) {
         let deadline = Instant::now() + Self::HOLDER_CHECK_TIMEOUT;
-        let recent = i64::try_from(roster::WATCHES_EVERY.as_millis()).unwrap_or_default();
-        let oldest = Timestamp(clock::now().0 - recent);
+        let oldest = earlier(session_info::WATCHES_INTERVAL);
+        let reported_at = |revision: &Revision, lock: &ZnodePath| {
+            revision.session_report.watches.get(lock).map(|watches| watches.at)
+        };
         let mut revision = self.mirror.current();
         loop {
             let locks = unchecked_locks(&revision, action, oldest);
-            let left = deadline.saturating_duration_since(Instant::now());
-            if locks.is_empty() || left.is_zero() || !revision.info.status.may_act() {
-                return revision;
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if locks.is_empty() || remaining.is_zero() || !revision.info.status.allows_actions() {
+                return;
             }
-            let answered = |revision: &Revision, lock| revision.roster.watches.get(lock).map(|told| told.at);
-            let last = locks.iter().filter_map(|lock| answered(&revision, lock)).max().unwrap_or_default();
-            self.attention.need_watches(&locks, Timestamp(last.0 + 1));
-            let all = |revision: &Revision| locks.iter().all(|lock| answered(revision, lock) > Some(last));
-            revision = self.mirror.settled(left, all).await;
+            let last = locks.iter().filter_map(|lock| reported_at(&revision, lock)).max().unwrap_or_default();
+            self.session_info.request_watches(&locks, Timestamp(last.0 + 1), Instant::now());
+            let are_newer =
+                |revision: &Revision| locks.iter().all(|lock| reported_at(revision, lock) > Some(last));
+            revision = self.mirror.wait_for(remaining, are_newer).await;
         }
     }
 }
 
-impl App {
-    /// The state around these handles.
-    pub fn new(handles: Handles) -> Self {
-        Self(Arc::new(handles))
+impl ClusterContext {
+    pub fn name(&self) -> &str {
+        &self.cluster.config.name
     }
 
-    /// The cluster with this name.
-    pub fn cluster(&self, name: &str) -> Option<&Watched> {
-        self.clusters.iter().find(|watched| watched.cluster.name == name)
+    pub fn visible(&self) -> VisibleCluster {
+        self.app.visible(&self.cluster, &self.principal)
     }
 }
 
-impl std::ops::Deref for App {
-    type Target = Handles;
-
-    fn deref(&self) -> &Handles {
-        &self.0
+impl VisibleCluster {
+    pub fn revision(&self) -> Arc<VisibleRevision> {
+        self.cluster.visible.get(self.cluster.mirror.current(), &self.visibility)
     }
+
+    /// The revision at a time in the past, or the newest one.
+    pub async fn revision_at(&self, at: Option<Timestamp>) -> Result<Arc<VisibleRevision>, Refusal> {
+        let Some(at) = at else { return Ok(self.revision()) };
+        let newest = self.cluster.mirror.current();
+        let revision = self.cluster.recorder.revision_at(at, &newest).await?;
+        Ok(VisibleRevisions::default().get(revision, &self.visibility))
+    }
+
+    /// What was recorded of this cluster.
+    pub fn recorded_period(&self) -> RecordedPeriod {
+        self.cluster.recorder.period()
+    }
+
+    /// The time of the nearest change of a lock, or of any lock.
+    pub async fn nearest_change(
+        &self,
+        from: Timestamp,
+        direction: Direction,
+        lock: Option<ZnodePath>,
+    ) -> Result<Option<Timestamp>, Refusal> {
+        let visibility = self.visibility.clone();
+        let is_visible = move |path: &ZnodePath| visibility.can_see(path);
+        self.cluster.recorder.nearest_change(from, direction, lock, is_visible).await
+    }
+
+    /// Who held and awaited a lock in a range of time.
+    pub async fn lock_timeline(
+        &self,
+        lock: &ZnodePath,
+        (from, to): (Timestamp, Timestamp),
+        limit: usize,
+    ) -> Result<LockTimeline, Refusal> {
+        let no_lock = || {
+            let detail = format!("no lock was recorded at `{lock}` in this time");
+            Refusal::new(RefusalCode::NoLock, detail)
+        };
+        // Otherwise a refusal because of too many clients would reveal a hidden lock.
+        if !self.visibility.can_see(lock) {
+            return Err(no_lock());
+        }
+        let records = self.cluster.recorder.lock_records(lock.clone(), from, to).await?;
+        let (path, visibility) = (lock.clone(), self.visibility.clone());
+        let timeline = tokio::task::spawn_blocking(move || {
+            let revision = VisibleRevisions::default().get(Arc::new(records.revision()), &visibility);
+            revision.lock(&path, 0)?;
+            Some(records.timeline(limit, |member| revision.lock_member(&path, member)))
+        });
+        let timeline = timeline.await.map_err(|error| {
+            tracing::error!(%error, "cannot build the timeline of a lock");
+            Refusal::new(RefusalCode::Internal, "an internal error; see the server's log")
+        })?;
+        let timeline = timeline.ok_or_else(no_lock)?;
+        let long_wait_ms = self.cluster.mirror.current().thresholds.waiting.warn * 1_000;
+        Ok(LockTimeline { long_wait_ms: Some(long_wait_ms), ..timeline })
+    }
+
+    /// The newest revision, after a short wait for the session information that a view needs.
+    pub async fn revision_with_session_info(&self, view: &View) -> Arc<VisibleRevision> {
+        self.cluster.refresh_session_info(view).await;
+        self.revision()
+    }
+
+    /// The same, or the revision at a time in the past.
+    pub async fn revision_for(
+        &self,
+        view: &View,
+        at: Option<Timestamp>,
+    ) -> Result<Arc<VisibleRevision>, Refusal> {
+        match at {
+            Some(_) => self.revision_at(at).await,
+            None => Ok(self.revision_with_session_info(view).await),
+        }
+    }
+
+    /// Asks the servers for the session information that a view needs, without waiting for it.
+    pub fn request_session_info(&self, view: &View) {
+        self.cluster.session_info.request(view);
+    }
+
+    pub fn stats(&self) -> MirrorStats {
+        self.cluster.stats()
+    }
+
+    /// Up to `limit` events after number `after` at or below a path, the oldest first.
+    pub fn events_after(&self, after: u64, path: Option<&ZnodePath>, limit: usize) -> JournalPage {
+        let is_visible = |event: &Event| self.visibility.can_see_event(event);
+        self.cluster.mirror.journal().page(after, path, limit, is_visible)
+    }
+
+    /// The earlier values of a znode, the newest first. If it was deleted, they start with its last value. Empty if the caller may not
+    /// read its data.
+    pub fn earlier_values(&self, path: &ZnodePath) -> Vec<EarlierValue> {
+        if !self.visibility.can_see_data(path) {
+            return Vec::new();
+        }
+        let current = self.revision().record(path).map(|record| record.stat.czxid);
+        let mut values = self.cluster.mirror.values().of(path);
+        // Other znodes may have been at the same path before.
+        let czxid = current.or(values.first().map(|value| value.stat.czxid));
+        values.retain(|value| Some(value.stat.czxid) == czxid);
+        values
+    }
+
+    /// The newest events at or below a path.
+    pub fn latest_events(&self, path: Option<&ZnodePath>, limit: u32) -> Journal {
+        let is_visible = |event: &Event| self.visibility.can_see_event(event);
+        self.cluster.mirror.journal().latest(path, limit, is_visible)
+    }
+
+    /// How long clients were blocked, without hidden locks. Blocks.
+    pub fn contention(&self, query: &ContentionQuery) -> rusqlite::Result<ContentionMap> {
+        let map = self.cluster.monitor.contention(query, |path| self.visibility.can_see(path))?;
+        Ok(ContentionMap { gaps: self.cluster.recorder.gaps(map.from, map.to), ..map })
+    }
+
+    /// The incidents, the newest first.
+    pub fn incidents(&self) -> Vec<IncidentRecord> {
+        let visible = |record: Arc<IncidentRecord>| {
+            let finding = self.visibility.redact_finding(record.finding.clone())?;
+            Some(IncidentRecord { finding, ..IncidentRecord::clone(&record) })
+        };
+        self.cluster.monitor.incidents().into_iter().filter_map(visible).collect()
+    }
+
+    /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, it comes from the mirror, without its ACL.
+    pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, zookeeper::Error> {
+        if !self.visibility.can_see(path) {
+            return Err(zookeeper::Error::NoNode);
+        }
+        let revision = self.revision();
+        let mirrored = revision.node(path);
+        let mut node = match self.cluster.mirror.read_znode(path).await {
+            Ok(StoredZnode { stat, data, acl }) => Node {
+                path: path.clone(),
+                stat,
+                readable: data.is_some(),
+                data: Bytes(data.unwrap_or_default()),
+                truncated: false,
+                acl,
+                recipe: mirrored.as_ref().and_then(|node| node.recipe.clone()),
+                part_of: mirrored.and_then(|node| node.part_of),
+            },
+            Err(zookeeper::Error::NoNode) => return Err(zookeeper::Error::NoNode),
+            Err(error) => mirrored.ok_or(error)?,
+        };
+        revision.redact_node(&mut node, self.role);
+        Ok(node)
+    }
+
+    /// Reads the whole data of a znode from ZooKeeper, no faster than the limits of the mirror allow.
+    pub async fn read_data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), zookeeper::Error> {
+        if !self.visibility.can_see_data(path) {
+            return Err(zookeeper::Error::NoAuth);
+        }
+        self.cluster.mirror.reader().ok_or(zookeeper::Error::NoAnswer)?.data(path).await
+    }
+
+    /// The same for the ACL.
+    pub async fn read_acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), zookeeper::Error> {
+        if !self.visibility.can_see(path) {
+            return Err(zookeeper::Error::NoNode);
+        }
+        let reader = self.cluster.mirror.reader().ok_or(zookeeper::Error::NoAnswer)?;
+        let (mut acl, stat) = reader.acl(path).await?;
+        redact_acl(&mut acl, self.role);
+        Ok((acl, stat))
+    }
+}
+
+fn earlier(duration: Duration) -> Timestamp {
+    Timestamp(clock::now().0 - i64::try_from(duration.as_millis()).unwrap_or_default())
 }

@@ -1,33 +1,92 @@
-//! Who asks, and what they may do.
+//! Authentication and authorization.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
 
 use zooscope_protocol::ZnodePath;
+use zooscope_protocol::auth::{AuthMode, Role};
 
 pub mod approvals;
-pub mod authority;
-pub mod deed;
+pub mod authenticator;
+pub mod authorizer;
 pub mod freeze;
-pub mod gate;
 pub mod oidc;
-mod pace;
 pub mod password;
-pub mod pattern;
+pub mod permission;
 pub mod policy;
-mod principal;
 mod proxy;
-pub mod secret;
 pub mod sessions;
-pub mod sight;
+pub mod settings;
 mod throttle;
+pub mod visibility;
 
-pub use authority::{Authority, Evidence, Permit};
-pub use deed::Deed;
-pub use gate::Gate;
-pub use principal::{Principal, SessionKey, TokenKey};
-pub use sight::Sight;
+pub use authenticator::Authenticator;
+pub use authorizer::{Authorizer, Justification, Permit};
+pub use permission::Permission;
+pub use visibility::Visibility;
 
-/// Where a deed takes place that is about no znode: at the root, so that a rule about all paths is about it too.
-pub fn everywhere() -> BTreeSet<ZnodePath> {
+/// An authenticated caller. Handlers take it from the request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Principal {
+    /// Never changes and is never reused: `loopback`, `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT` or `token:NAME`.
+    pub subject: String,
+    /// The display name.
+    pub name: String,
+    pub role: Role,
+    /// The client's address, as a trusted proxy reports it.
+    pub address: IpAddr,
+    pub mode: AuthMode,
+    /// May approve actions whatever the role.
+    pub approver: bool,
+    /// When the user last proved their identity. `None` if they never do, for example behind a proxy.
+    pub authenticated_at: Option<Instant>,
+    /// When the role was taken from the configuration.
+    pub role_checked_at: Instant,
+    /// `None` if each request is authenticated by itself.
+    pub session: Option<SessionKey>,
+    /// `None` for people.
+    pub token: Option<TokenKey>,
+}
+
+/// The hash of a session's id.
+pub type SessionKey = [u8; 32];
+
+/// The hash of a token.
+pub type TokenKey = [u8; 32];
+
+impl Principal {
+    /// The caller while authentication is off, which is only possible on loopback.
+    pub fn loopback(address: IpAddr, role: Role) -> Self {
+        Self::new(AuthMode::None, "loopback".to_owned(), "loopback", role, address)
+    }
+
+    /// A caller without a session, who is not an approver.
+    fn new(mode: AuthMode, subject: String, name: &str, role: Role, address: IpAddr) -> Self {
+        Self {
+            subject,
+            name: name.to_owned(),
+            role,
+            address,
+            mode,
+            approver: false,
+            authenticated_at: None,
+            role_checked_at: Instant::now(),
+            session: None,
+            token: None,
+        }
+    }
+
+    pub fn can_approve(&self) -> bool {
+        self.approver || self.role == Role::Admin
+    }
+
+    pub fn authenticated_within(&self, time: Duration) -> bool {
+        self.authenticated_at.is_some_and(|at| at.elapsed() <= time)
+    }
+}
+
+/// The scope of permissions that are not about a znode. Rules for all paths (`/**`) apply to it.
+pub fn root_scope() -> BTreeSet<ZnodePath> {
     BTreeSet::from([ZnodePath::root()])
 }

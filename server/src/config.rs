@@ -1,88 +1,83 @@
-//! What the server is told at its start: flags over environment over file over defaults.
+//! The configuration. Flags override environment variables, which override the file, which overrides the defaults.
 //!
-//! A mistake is refused before anything is started, in a sentence that names the key.
+//! Each error names the key that must be corrected.
 
-pub mod audit;
-pub mod auth;
+mod alert;
+pub(crate) mod auth;
 pub mod cluster;
 pub mod dead_letter;
-pub mod http;
 pub mod limits;
+pub mod listen;
 pub(crate) mod policy;
 pub(crate) mod recipe;
-pub mod thresholds;
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
+use clap::builder::FalseyValueParser;
 use serde::Deserialize;
 use zooscope_model::{Declarations, Thresholds};
-use zooscope_protocol::Declaration;
+use zooscope_protocol::{Declaration, PathPattern};
 
+use crate::alerts::Receiver;
 use crate::auth::policy::Policy;
-use crate::auth::secret::{hash, private};
+use crate::auth::settings::Auth;
+use crate::secret::{read_private_file, sha256};
 
-pub use audit::Audit;
-pub use auth::Auth;
 pub use cluster::Cluster;
 pub use dead_letter::DeadLetters;
-pub use http::{Certificate, Listen};
-pub use limits::Limits;
+pub use limits::{Audit, History, Limits};
+pub use listen::{Certificate, Listen};
 
-/// The flags of `serve`, and the environment variables that stand in for them.
+/// The flags of `serve`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct Flags {
-    /// An ensemble to watch, as [NAME=]HOST:PORT[,HOST:PORT…][/chroot]. Repeat it for several; without a name it is
-    /// `default`. Default: 127.0.0.1:2181.
+    /// A ZooKeeper ensemble, as [NAME=]HOST:PORT[,HOST:PORT…][/chroot]. Repeat the flag for several ensembles. The default name is
+    /// `default`, and the default address 127.0.0.1:2181.
     #[arg(long, value_name = "CONNECT", env = "ZOOSCOPE_ZOOKEEPER", value_delimiter = ';')]
     pub zookeeper: Vec<String>,
     /// The address to listen on. Default: 127.0.0.1:9180.
     #[arg(long, value_name = "ADDR", env = "ZOOSCOPE_LISTEN")]
     pub listen: Option<String>,
-    /// The folder for the audit log. Default: `zooscope-data` in the current folder.
+    /// The folder for the audit log and other data. Default: `zooscope-data` in the current folder.
     #[arg(long, value_name = "DIR", env = "ZOOSCOPE_DATA_DIR")]
     pub data_dir: Option<PathBuf>,
-    /// The configuration file. Default: `zooscope.toml` in the current folder, if there is one.
+    /// The configuration file. Default: `zooscope.toml` in the current folder, if it exists.
     #[arg(long, value_name = "FILE", env = "ZOOSCOPE_CONFIG")]
     pub config: Option<PathBuf>,
-    /// Act on nothing, whoever asks.
-    #[arg(long, env = "ZOOSCOPE_READ_ONLY")]
+    /// Disable all actions.
+    // The variable can also be 1, 0, yes, no or empty, as usual in containers.
+    #[arg(long, env = "ZOOSCOPE_READ_ONLY", value_parser = FalseyValueParser::new())]
     pub read_only: bool,
 }
 
-/// What the server is told.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// Where to listen, and under which names.
     pub listen: Listen,
-    /// How people and programs come to be known.
     pub auth: Auth,
-    /// The folder for what is kept.
     pub data_dir: PathBuf,
-    /// Whether to act on nothing.
     pub read_only: bool,
-    /// The clusters, at least one, each name once.
+    /// At least one, with different names.
     pub clusters: Vec<Cluster>,
-    /// The recipes that are declared.
     pub recipes: Arc<Declarations>,
-    /// Where items are set aside.
     pub dead_letters: DeadLetters,
-    /// What the audit log keeps and shows.
     pub audit: Audit,
-    /// What is allowed, denied and demanded at which paths.
+    pub history: History,
     pub policy: Policy,
-    /// The bounds of everything that could grow.
     pub limits: Limits,
-    /// From when on something is said to last too long.
     pub thresholds: Thresholds,
-    /// The flags that it was read with, to read it again.
+    pub alerts: Vec<Receiver>,
+    /// The locks and queues with metrics of their own.
+    pub metric_paths: Vec<PathPattern>,
+    /// Needed to reload the configuration.
     pub flags: Flags,
-    /// SHA-256 of the file and of the users' file, in hexadecimal; empty where there is none.
+    /// SHA-256 of the configuration file and the users file, in hexadecimal. Empty without a configuration file.
     pub hash: String,
 }
 
-/// The configuration file. Every key may be left out; an unknown one is a mistake.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct File {
@@ -90,48 +85,39 @@ struct File {
     allowed_hosts: Vec<String>,
     trusted_proxies: Vec<String>,
     tls: Option<Certificate>,
-    auth: auth::Table,
+    auth: auth::AuthTable,
     data_dir: Option<PathBuf>,
-    read_only: Option<bool>,
-    cluster: Vec<cluster::Table>,
+    read_only: bool,
+    cluster: Vec<cluster::ClusterTable>,
     recipe: Vec<Declaration>,
-    dead_letter: Vec<dead_letter::Table>,
-    audit: audit::Table,
-    policy: Vec<policy::Table>,
+    dead_letter: Vec<dead_letter::DeadLetterTable>,
+    audit: limits::AuditTable,
+    history: History,
+    policy: Vec<policy::PolicyTable>,
     mask: Vec<policy::MaskTable>,
     limits: Limits,
-    thresholds: thresholds::Table,
+    thresholds: limits::ThresholdsTable,
+    alert: Vec<alert::AlertTable>,
+    metric: Vec<alert::MetricTable>,
 }
 
-/// Why a configuration is refused. Each sentence names the key.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The file cannot be read.
-    #[error("config: `{path}` cannot be read")]
+    #[error("config: cannot read `{path}`")]
     Unreadable {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// The file is not TOML of the known keys.
-    #[error("config: `{path}` is not right")]
+    #[error("config: `{path}` is not valid")]
     File {
-        /// Which.
         path: PathBuf,
-        /// Where and why.
         #[source]
         source: Box<toml::de::Error>,
     },
-    /// A value is not what its key takes.
+    /// `key` is a key of the file or a flag.
     #[error("{key}: {why}")]
-    Value {
-        /// The key, as it is written in the file or as a flag.
-        key: String,
-        /// What is wrong and what to write.
-        why: String,
-    },
+    Value { key: String, why: String },
 }
 
 impl Error {
@@ -140,66 +126,90 @@ impl Error {
     }
 }
 
-impl Config {
-    /// The name of the file that is read without being told.
-    const FILE: &'static str = "zooscope.toml";
+fn invalid<T>(key: impl Into<String>, why: impl Into<String>) -> Result<T, Error> {
+    Err(Error::value(key, why))
+}
 
-    /// Puts flags, environment (which the flags carry), file and defaults together.
+fn parse_pattern(key: &str, text: &str) -> Result<PathPattern, Error> {
+    PathPattern::parse(text).map_err(|error| Error::value(key, format!("`{text}`: {error}")))
+}
+
+impl Config {
+    const DEFAULT_FILE: &'static str = "zooscope.toml";
+
     pub fn load(flags: &Flags) -> Result<Self, Error> {
         let path = match &flags.config {
             Some(path) => Some(path.as_path()),
-            None => Some(Path::new(Self::FILE)).filter(|path| path.exists()),
+            None => Some(Path::new(Self::DEFAULT_FILE)).filter(|path| path.exists()),
         };
         let Some(path) = path else { return Self::merge(flags, File::default()) };
-        let (file, text) = read(path)?;
+        let text = std::fs::read_to_string(path)
+            .map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
+        let file: File = toml::from_str(&text)
+            .map_err(|source| Error::File { path: path.to_owned(), source: Box::new(source) })?;
+        if file.auth.has_inline_passwords() {
+            read_private_file(path).map_err(|why| Error::value("auth.user", why))?;
+        }
         let users = file.auth.users_text()?;
-        let hash = hex::encode(hash(&[text.as_bytes(), users.as_bytes()].concat()));
+        let hash = hex::encode(sha256(&[text.as_bytes(), users.as_bytes()].concat()));
         Ok(Self { hash, ..Self::merge(flags, file)? })
     }
 
+    /// The flags already contain the environment variables.
     fn merge(flags: &Flags, file: File) -> Result<Self, Error> {
-        let tables = if flags.zookeeper.is_empty() {
-            file.cluster
+        let read_only = flags.read_only || file.read_only;
+        let clusters = if flags.zookeeper.is_empty() {
+            cluster::parse_clusters("cluster", file.cluster, read_only)?
         } else {
-            flags.zookeeper.iter().map(|text| cluster::Table::from_flag(text)).collect()
+            let tables = flags.zookeeper.iter().map(|text| cluster::ClusterTable::from_flag(text)).collect();
+            cluster::parse_clusters("--zookeeper", tables, read_only)?
         };
-        let key = if flags.zookeeper.is_empty() { "cluster" } else { "--zookeeper" };
-        let read_only = flags.read_only || file.read_only.unwrap_or(false);
-        let clusters = cluster::clusters(key, tables, read_only)?;
-        let listen = flags.listen.clone().or(file.listen);
         file.limits.check()?;
-        let auth = file.auth.check()?;
-        let policy = policy::policy(file.policy, file.mask)?;
-        policy::fits(&policy, auth.mode)?;
+        file.history.check()?;
+        let auth = file.auth.parse()?;
+        let listen = flags.listen.clone().or(file.listen);
         let listen =
             Listen::parse(listen.as_deref(), file.allowed_hosts, &file.trusted_proxies, file.tls, &auth)?;
         Ok(Self {
+            policy: policy::parse_policy(file.policy, file.mask, auth.mode)?,
             listen,
             auth,
             data_dir: flags.data_dir.clone().or(file.data_dir).unwrap_or_else(|| "zooscope-data".into()),
             read_only,
             clusters,
-            recipes: recipe::recipes(file.recipe)?,
-            dead_letters: DeadLetters::of(file.dead_letter)?,
-            audit: file.audit.check()?,
-            policy,
+            recipes: recipe::parse_recipes(file.recipe)?,
+            dead_letters: DeadLetters::parse(file.dead_letter)?,
+            audit: file.audit.parse()?,
+            history: file.history,
             limits: file.limits,
-            thresholds: file.thresholds.read()?,
+            thresholds: file.thresholds.parse()?,
+            alerts: alert::parse_alerts(file.alert)?,
+            metric_paths: alert::parse_metric_paths(&file.metric)?,
             flags: flags.clone(),
             hash: String::new(),
         })
     }
+
+    /// The address at which users reach the console. `address` is the one on which it listens.
+    pub fn public_url(&self, address: SocketAddr) -> String {
+        if let Some(oidc) = &self.auth.oidc {
+            return oidc.redirect_url.trim_end_matches("/oidc/callback").to_owned();
+        }
+        let listen = &self.listen;
+        let scheme = if listen.uses_https() { "https" } else { "http" };
+        match listen.allowed_hosts.first() {
+            None => format!("{scheme}://{address}"),
+            // The proxy has a port of its own.
+            Some(host) if !listen.trusted_proxies.is_empty() => format!("{scheme}://{host}"),
+            Some(host) => format!("{scheme}://{host}:{}", address.port()),
+        }
+    }
 }
 
-fn read(path: &Path) -> Result<(File, String), Error> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
-    let file: File = toml::from_str(&text)
-        .map_err(|source| Error::File { path: path.to_owned(), source: Box::new(source) })?;
-    if file.auth.has_secrets() {
-        private(path).map_err(|why| Error::value("auth.user", why))?;
-    }
-    Ok((file, text))
+/// Parses a time such as `90s`, `10m` or `2h`, from one second to one day.
+fn parse_duration(text: &str) -> Option<Duration> {
+    let range = Duration::from_secs(1)..=Duration::from_secs(86_400);
+    humantime::parse_duration(text).ok().filter(|duration| range.contains(duration))
 }
 
 #[cfg(test)]
@@ -216,15 +226,15 @@ mod tests {
     }
 
     #[test]
-    fn without_anything_it_is_zookeeper_s_own_default() {
+    fn defaults_connect_to_local_zookeeper() {
         let config = merge(&Flags::default(), "").unwrap();
         assert_eq!(config.clusters[0].name, "default");
-        assert_eq!(config.clusters[0].connect.to_string(), "127.0.0.1:2181");
+        assert_eq!(config.clusters[0].mirror_access.connect.to_string(), "127.0.0.1:2181");
         assert_eq!(config.listen.address.to_string(), "127.0.0.1:9180");
     }
 
     #[test]
-    fn flags_win_over_the_file() {
+    fn flags_override_file() {
         let toml = "listen = '127.0.0.1:1'\n[[cluster]]\nname = 'a'\nzookeeper = 'h:1'";
         let mut given = flags(&["b=h:2/x", "h:3"]);
         given.listen = Some("[::1]:2".into());
@@ -236,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_names_its_key() {
+    fn errors_name_the_key() {
         for (given, toml, says) in [
             (flags(&["a=h:0"]), "", "--zookeeper"),
             (flags(&["a b=h:1"]), "", "--zookeeper"),
@@ -274,6 +284,13 @@ mod tests {
                 "cluster.actor",
             ),
             (Flags::default(), "[audit]\nkeep_days = 0", "audit.keep_days"),
+            (Flags::default(), "[[alert]]\nformat = 'slack'", "alert.url"),
+            (Flags::default(), "[[alert]]\nurl = 'ftp://h/canary'", "alert.url"),
+            (Flags::default(), "[[alert]]\nurl_file = '/nowhere'", "alert.url_file"),
+            (Flags::default(), "[[alert]]\nurl = 'http://h'\ncodes = ['held long']", "alert.codes"),
+            (Flags::default(), "[[alert]]\nurl = 'http://h'\npath = 'locks'", "alert.path"),
+            (Flags::default(), "[[metric]]\npath = 'locks'", "metric.path"),
+            (Flags::default(), "[history]\nmax_mib = 0", "history.max_mib"),
             (Flags::default(), "[[audit.mask]]\npath = 'secret'", "audit.mask.path"),
             (Flags::default(), "[[cluster]]\nzookeeper = 'h:1'\nadmin = 'https://h:1'", "cluster.admin"),
             (Flags::default(), "[[cluster]]\nzookeeper = 'h:1'\nadmin = 'h:8080'", "cluster.admin"),
@@ -290,13 +307,27 @@ mod tests {
     }
 
     #[test]
-    fn an_admin_server_is_named_for_each_server_or_not_at_all() {
+    fn public_url_is_that_of_the_proxy_or_the_console() {
+        let url = |toml: &str| {
+            merge(&Flags::default(), toml).unwrap().public_url("127.0.0.1:9180".parse().unwrap())
+        };
+        assert_eq!(url(""), "http://127.0.0.1:9180");
+        assert_eq!(url("allowed_hosts = ['zk.example']"), "http://zk.example:9180");
+        let proxy = "allowed_hosts = ['zk.example']\ntrusted_proxies = ['10.0.0.1/32']\n[auth]\nmode = 'static'\n\
+                     [[auth.user]]\nname = 'ann'\nrole = 'admin'\npassword = ";
+        let password = crate::auth::password::Phc::hash("correct horse").unwrap();
+        assert_eq!(url(&format!("{proxy}'{}'", password.as_str())), "https://zk.example");
+    }
+
+    #[test]
+    fn admin_url_is_filled_for_each_server() {
         let admin = |toml: &str| {
             let cluster = merge(&Flags::default(), toml).unwrap().clusters.remove(0);
             let urls: Vec<_> = cluster
+                .mirror_access
                 .connect
                 .servers()
-                .filter_map(|server| cluster.admin.as_ref().map(|admin| admin.of(server)))
+                .filter_map(|server| cluster.admin.as_ref().map(|admin| admin.for_server(server)))
                 .collect();
             (urls, cluster.four_letter_words)
         };
@@ -308,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn no_password_goes_to_another_machine_in_clear() {
+    fn passwords_require_tls_to_remote_servers() {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("password");
@@ -324,7 +355,7 @@ mod tests {
             for here in ["localhost:1", "127.0.0.1:1,[::1]:2", "127.9.9.9:1/app"] {
                 merge(&Flags::default(), &toml(here, table)).expect(here);
             }
-            // A name that looks like this machine is another's to answer for.
+            // `localhost.example.com` and `tcp://h` are remote servers.
             for there in ["h:1", "127.0.0.1:1,h:1", "localhost.example.com:1", "10.0.0.1:1", "tcp://h:1"] {
                 let error = merge(&Flags::default(), &toml(there, table)).expect_err(there);
                 assert!(error.contains("cluster.auth") && error.contains("tcp+tls"), "{there}: {error}");
@@ -333,12 +364,12 @@ mod tests {
         }
         let read_only = Flags { read_only: true, ..Flags::default() };
         let config = merge(&read_only, &toml("localhost:1", "actor")).unwrap();
-        assert_eq!(config.clusters[0].actor, None, "who acts on nothing does not even know how");
+        assert_eq!(config.clusters[0].action_access.credentials, None, "the password is not even loaded");
         assert!(!format!("{:?}", merge(&Flags::default(), &toml("localhost:1", "actor"))).contains("canary"));
     }
 
     #[test]
-    fn the_example_of_a_recipe_is_one() {
+    fn example_recipe_is_valid() {
         let example = include_str!("../console.example.toml");
         let table = example.split_once("# [[recipe]]").unwrap().1;
         let lines = table.lines().skip(1).take_while(|line| line.starts_with('#'));
@@ -352,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn the_example_is_the_defaults() {
+    fn example_matches_defaults() {
         let file: File = toml::from_str(include_str!("../console.example.toml")).unwrap();
         let config = Config::merge(&Flags::default(), file).unwrap();
         assert_eq!(config, Config::merge(&Flags::default(), File::default()).unwrap());

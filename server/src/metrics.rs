@@ -1,103 +1,214 @@
-//! Every metric family and its help text, in the Prometheus text format.
-//!
-//! No path is a label: there are a million of them.
+//! The metrics, as the caller may see them. Only the locks and queues that `[[metric]]` selects have series of their own, because there
+//! may be millions.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
-use prometheus_client::registry::{Registry, Unit};
+use prometheus_client::registry::Registry;
+use serde::Serialize;
+use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::{PathPattern, Timestamp};
 
-use crate::app::{App, Watched};
-use crate::{clock, roster};
+use crate::alerts::AlertCounts;
+use crate::app::{App, VisibleCluster};
+use crate::auth::Principal;
+use crate::{VERSION, clock, session_info};
 
-/// What is counted while it happens. What can be read from the mirrors is read when it is asked for.
+/// The maximum number of locks with series of their own, and of queues, in each cluster.
+const MAX_PATHS: usize = 50;
+
+type Labels = Vec<(&'static str, String)>;
+
+/// The counters. Gauges are read from the mirrors.
 #[derive(Debug, Default, Clone)]
 pub struct Metrics {
-    /// Browsers connected to the stream.
     pub stream_clients: Gauge,
-    /// Frames sent to browsers.
     pub stream_frames: Counter,
-    /// Browsers that were disconnected because they did not read.
     pub stream_stalled: Counter,
-    /// Actions that were done.
-    pub actions_done: Counter,
-    /// Actions that were refused.
-    pub actions_refused: Counter,
-    /// Actions whose outcome was not known when they were answered.
-    pub actions_unknown: Counter,
-    /// Questions put to servers for their sessions.
-    pub roster: roster::Counts,
+    actions: Family<Labels, Counter>,
+    pub alerts: AlertCounts,
+    pub session_queries: session_info::QueryCounts,
 }
 
-/// All families as text.
-pub fn text(app: &App) -> Result<String, std::fmt::Error> {
+impl Metrics {
+    pub fn count_action(&self, entry: &AuditEntry, outcome: &str) {
+        let (cluster, kind) = (entry.cluster.clone(), entry.kind.clone());
+        let labels = vec![("cluster", cluster), ("kind", kind), ("outcome", outcome.to_owned())];
+        self.actions.get_or_create(&labels).inc();
+    }
+}
+
+/// The text in the format of OpenMetrics.
+pub fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     let mut registry = Registry::with_prefix("zooscope");
     let metrics = &app.metrics;
     registry.register("stream_clients", "Browsers connected to the stream", metrics.stream_clients.clone());
-    registry.register("stream_frames", "Frames sent to browsers", metrics.stream_frames.clone());
-    registry.register(
-        "stream_stalled",
-        "Browsers disconnected because they did not read",
-        metrics.stream_stalled.clone(),
-    );
-    registry.register("actions_done", "Actions that were done", metrics.actions_done.clone());
-    registry.register("actions_refused", "Actions that were refused", metrics.actions_refused.clone());
-    registry.register(
-        "actions_unknown",
-        "Actions whose outcome was unknown when they were answered",
-        metrics.actions_unknown.clone(),
-    );
-    registry.register(
-        "roster_requests",
-        "Questions put to ZooKeeper's servers for their sessions",
-        metrics.roster.requests.clone(),
-    );
-    registry.register("roster_failures", "Those that were not answered", metrics.roster.failures.clone());
-    registry.register_collector(Box::new(Clusters(app.clusters.clone())));
+    registry.register("actions", "Executed actions", metrics.actions.clone());
+    let queries = &metrics.session_queries;
+    for (name, help, counter) in [
+        ("stream_frames", "Frames sent to browsers", &metrics.stream_frames),
+        ("stream_stalled", "Browsers disconnected because they did not read", &metrics.stream_stalled),
+        ("alerts_delivered", "Delivered alerts", &metrics.alerts.delivered),
+        ("alerts_failed", "Failed attempts to deliver an alert", &metrics.alerts.failed),
+        ("roster_requests", "Queries for session details", &queries.requests),
+        ("roster_failures", "Failed queries for session details", &queries.failures),
+    ] {
+        registry.register(name, help, counter.clone());
+    }
+    let mut gauges = Gauges::default();
+    gauges.add("build_info", "The version of the console", vec![("version", VERSION.to_owned())], 1.0);
+    for cluster in app.visible_clusters(principal) {
+        add_cluster(&mut gauges, &cluster, &app.config.metric_paths);
+    }
+    registry.register_collector(Box::new(gauges));
     let mut text = String::new();
     encode(&mut text, &registry)?;
     Ok(text)
 }
 
-/// What the mirrors show.
-#[derive(Debug)]
-struct Clusters(Vec<Watched>);
+/// Converts the text to the older format of Prometheus, in which the name of a counter ends in `_total` everywhere.
+pub fn to_prometheus_format(text: &str) -> String {
+    let counter = |line: &str| Some(line.strip_prefix("# TYPE ")?.strip_suffix(" counter")?.to_owned());
+    let counters: BTreeSet<String> = text.lines().filter_map(counter).collect();
+    let convert = |line: &str| match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
+        ["#", "UNIT" | "EOF", ..] => String::new(),
+        ["#", keyword, name, rest] if counters.contains(name) => format!("# {keyword} {name}_total {rest}\n"),
+        _ => format!("{line}\n"),
+    };
+    text.lines().map(convert).collect()
+}
 
-impl Collector for Clusters {
+/// By name.
+#[derive(Debug, Default)]
+struct Gauges(BTreeMap<&'static str, GaugeFamily>);
+
+#[derive(Debug)]
+struct GaugeFamily {
+    help: &'static str,
+    samples: Vec<(Labels, f64)>,
+}
+
+impl Gauges {
+    fn add(&mut self, name: &'static str, help: &'static str, labels: Labels, value: f64) {
+        let family = self.0.entry(name).or_insert(GaugeFamily { help, samples: Vec::new() });
+        family.samples.push((labels, value));
+    }
+}
+
+impl Collector for Gauges {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        let now = clock::now();
-        let mut family = |name: &str, help: &str, unit: Option<&Unit>, value: &dyn Fn(&Watched) -> i64| {
-            let mut metric = encoder.encode_descriptor(name, help, unit, MetricType::Gauge)?;
-            for watched in &self.0 {
-                let labels = [("cluster", watched.cluster.name.as_str())];
-                ConstGauge::new(value(watched)).encode(metric.encode_family(&labels)?)?;
+        for (name, GaugeFamily { help, samples }) in &self.0 {
+            let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for (labels, value) in samples {
+                ConstGauge::new(*value).encode(metric.encode_family(labels)?)?;
             }
-            Ok::<(), std::fmt::Error>(())
-        };
-        let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-        family("znodes", "Znodes in the mirror", None, &|watched| {
-            signed(watched.mirror.current().tree.len())
-        })?;
-        family("live", "Whether the mirror follows every change", None, &|watched| {
-            i64::from(watched.mirror.current().info.status.may_act())
-        })?;
-        family("revision", "The newest revision of the mirror", None, &|watched| {
-            signed(watched.mirror.current().id.0)
-        })?;
-        family(
-            "stale",
-            "How long ago ZooKeeper last answered",
-            Some(&Unit::Other("milliseconds".into())),
-            &|watched| watched.mirror.stale_ms(now).map_or(-1, signed),
-        )?;
-        family(
-            "scan",
-            "How long the last read of the whole tree took",
-            Some(&Unit::Other("milliseconds".into())),
-            &|watched| watched.mirror.scan_ms().map_or(-1, signed),
-        )
+        }
+        Ok(())
+    }
+}
+
+fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPattern]) {
+    let (stats, revision, now) = (cluster.stats(), cluster.revision(), clock::now());
+    let mut add = |name, help, labels: &[(&'static str, &str)], value: f64| {
+        let cluster = ("cluster", revision.info().name.as_str());
+        let labels = std::iter::once(&cluster).chain(labels).map(|(key, value)| (*key, (*value).to_owned()));
+        gauges.add(name, help, labels.collect(), value);
+    };
+    let seconds = |millis: u64| millis as f64 / 1_000.0;
+    let age = |since: Timestamp| seconds(since.millis_until(now));
+    add("znodes", "Znodes in the mirror", &[], stats.znodes as f64);
+    add("live", "Whether the mirror follows every change", &[], f64::from(u8::from(stats.is_live)));
+    add("revision", "The newest revision of the mirror", &[], stats.revision.0 as f64);
+    if let Some(millis) = stats.stale_ms {
+        add("stale_seconds", "How long ago ZooKeeper last answered", &[], seconds(millis));
+    }
+    if let Some(millis) = stats.scan_ms {
+        add("scan_seconds", "How long the last read of the whole tree took", &[], seconds(millis));
+    }
+
+    let statistics = revision.statistics();
+    for ((kind, state), count) in &statistics.locks {
+        let kind = label(kind);
+        let labels = [("kind", kind.as_str()), ("state", *state)];
+        add("locks", "Locks that are contended, held or free", &labels, f64::from(*count));
+    }
+    add("waiters", "Clients that wait for a lock", &[], f64::from(statistics.waiters));
+    let longest = statistics.waiting_since.map_or(0.0, age);
+    add("lock_longest_wait_seconds", "How long the first of them has waited", &[], longest);
+    add("queues", "Queues", &[], f64::from(statistics.queues));
+    add("queue_items", "Items in all queues", &[], statistics.items as f64);
+    let deadlocks = revision.deadlocks().iter().filter(|deadlock| deadlock.confirmed).count();
+    add("deadlocks", "Groups of sessions that wait for each other", &[], deadlocks as f64);
+
+    let mut findings = BTreeMap::new();
+    for finding in revision.all_findings() {
+        *findings.entry((&finding.code, finding.severity)).or_insert(0_u32) += 1;
+    }
+    for ((code, severity), count) in findings {
+        let severity = label(&severity);
+        let labels = [("code", code.as_str()), ("severity", severity.as_str())];
+        add("findings", "Problems of locks, queues and sessions", &labels, f64::from(count));
+    }
+    let incidents = cluster.incidents();
+    let open = incidents.iter().filter(|incident| incident.until.is_none()).count();
+    add("open_incidents", "Problems that have lasted for some time", &[], open as f64);
+
+    if paths.is_empty() {
+        return;
+    }
+    let mut locks = revision.lock_positions("", LockSort::Blocked);
+    let mut queues = revision.queue_positions("", QueueSort::Oldest);
+    for positions in [&mut locks, &mut queues] {
+        positions.retain(|(_, path)| paths.iter().any(|pattern| pattern.matches(path)));
+    }
+    let left_out = locks.len().saturating_sub(MAX_PATHS) + queues.len().saturating_sub(MAX_PATHS);
+    add("series_left_out", "Locks and queues beyond the limit of series", &[], left_out as f64);
+    for lock in locks.iter().take(MAX_PATHS).filter_map(|(_, path)| revision.lock(path, 0)) {
+        let labels = [("path", lock.path.as_str())];
+        add("lock_waiters", "Clients that wait for this lock", &labels, f64::from(lock.blocked));
+        let held = lock.held_since.map_or(0.0, age);
+        add("lock_held_seconds", "How long the first holder has held this lock", &labels, held);
+    }
+    for queue in queues.iter().take(MAX_PATHS).filter_map(|(_, path)| revision.queue(path)) {
+        let labels = [("path", queue.path.as_str())];
+        add("queue_depth", "Items in this queue", &labels, f64::from(queue.depth));
+        let oldest = queue.oldest.map_or(0.0, age);
+        add("queue_oldest_seconds", "The age of the oldest item in this queue", &labels, oldest);
+    }
+}
+
+/// The name of a value in JSON.
+fn label(value: &impl Serialize) -> String {
+    let name = serde_json::to_value(value).ok();
+    name.as_ref().and_then(|name| name.as_str()).unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prometheus_format_names_counters_completely() {
+        let mut registry = Registry::with_prefix("z");
+        let frames: Counter = Counter::default();
+        registry.register("frames", "Frames sent", frames);
+        let mut gauges = Gauges::default();
+        gauges.add("depth", "Items", vec![("path", "/a\"b".to_owned())], 2.5);
+        registry.register_collector(Box::new(gauges));
+        let mut text = String::new();
+        encode(&mut text, &registry).unwrap();
+        assert_eq!(
+            to_prometheus_format(&text),
+            "# HELP z_frames_total Frames sent.\n# TYPE z_frames_total counter\nz_frames_total 0\n\
+             # HELP z_depth Items\n# TYPE z_depth gauge\nz_depth{path=\"/a\\\"b\"} 2.5\n"
+        );
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// Counts open permits by key. Clones share the counts.
 #[derive(Debug, Clone)]
@@ -25,7 +27,7 @@ impl<K: Clone + Eq + Hash> Quota<K> {
     /// Returns a permit unless `key` has `limit` of them already. Without a key there is no limit.
     pub fn acquire(&self, key: Option<K>, limit: usize) -> Option<Permit<K>> {
         if let Some(key) = &key {
-            let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut open = self.0.lock();
             let count = open.get(key).copied().unwrap_or_default();
             if count >= limit {
                 return None;
@@ -39,7 +41,7 @@ impl<K: Clone + Eq + Hash> Quota<K> {
 impl<K: Eq + Hash> Drop for Permit<K> {
     fn drop(&mut self) {
         let Some(key) = &self.key else { return };
-        let mut open = self.quota.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.quota.0.lock();
         if let Some(count) = open.get_mut(key) {
             *count -= 1;
             if *count == 0 {
@@ -62,6 +64,6 @@ mod tests {
         assert!(quota.acquire(None, 0).is_some());
         drop(first);
         assert!(quota.acquire(Some("ann"), 1).is_some());
-        assert!(quota.0.lock().unwrap().is_empty(), "unused keys take no memory");
+        assert!(quota.0.lock().is_empty(), "unused keys take no memory");
     }
 }

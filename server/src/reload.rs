@@ -1,69 +1,60 @@
-//! `SIGHUP`: the configuration is read again, and who may do what is taken from it. What is wrong changes nothing.
+//! Reloads the configuration on `SIGHUP`. Users, tokens, roles and rules take effect; all other settings require a restart.
 
 use std::net::{IpAddr, Ipv4Addr};
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::actions::By;
 use crate::app::App;
+use crate::audit::Author;
 use crate::config::Config;
-use crate::telemetry::chain;
+use crate::telemetry::error_chain;
 
-/// Listens for the signal until the server stops.
-pub async fn listen(app: App) {
-    let mut asked = match signal(SignalKind::hangup()) {
-        Ok(asked) => asked,
+pub async fn reload_on_sighup(app: App) {
+    let mut hangups = match signal(SignalKind::hangup()) {
+        Ok(hangups) => hangups,
         Err(error) => {
-            tracing::warn!(%error, "the configuration is read at the start only");
+            tracing::warn!(%error, "cannot handle SIGHUP, so the configuration is never reloaded");
             return;
         }
     };
-    while let Some(Some(())) = app.stop.run_until_cancelled(asked.recv()).await {
-        match again(&app).await {
-            Ok(said) => tracing::info!(said, "the configuration was read again"),
-            Err(why) => tracing::error!(why, "the configuration was read again and not taken"),
+    while let Some(Some(())) = app.stop.run_until_cancelled(hangups.recv()).await {
+        match reload(&app).await {
+            Ok((ended_sessions, needs_restart)) => {
+                tracing::info!(ended_sessions, ?needs_restart, "configuration reloaded");
+            }
+            Err(error) => tracing::error!(error, "configuration reload failed"),
         }
     }
 }
 
-/// Reads the configuration again and takes what may change. Errors: why nothing was changed.
-async fn again(app: &App) -> Result<String, String> {
+/// Returns the number of ended sessions, and the changed settings that require a restart. Errors: why nothing was changed.
+async fn reload(app: &App) -> Result<(usize, Vec<&'static str>), String> {
     let flags = app.config.flags.clone();
-    // It reads files, and checks each hash of a password.
-    let read = tokio::task::spawn_blocking(move || Config::load(&flags)).await;
-    let read = read.map_err(|error| error.to_string())?.map_err(|error| chain(&error))?;
-    let held = takes_restart(&app.config, &read);
-    let by = By::stranger("the configuration", IpAddr::V4(Ipv4Addr::LOCALHOST));
-    // Nothing of it counts that is not written down first.
-    let said = format!("take users, tokens, roles and rules from the configuration {}", read.hash);
-    let note = app.actions.note_intent(by, "configuration", said).await.map_err(|refusal| refusal.detail)?;
-    let ended = match app.gate.take(&read.auth) {
+    // It reads files and checks password hashes.
+    let config = tokio::task::spawn_blocking(move || Config::load(&flags)).await;
+    let config = config.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))?;
+    let needs_restart = settings_needing_restart(&app.config, &config);
+    let author = Author::unauthenticated("the configuration", IpAddr::V4(Ipv4Addr::LOCALHOST));
+    let detail = format!("take users, tokens, roles and rules from the configuration {}", config.hash);
+    let entry = app.audit.record_event_intent(author, "configuration", detail).await;
+    let entry = entry.map_err(|refusal| refusal.detail)?;
+    let ended_sessions = match app.authenticator.reload(&config.auth) {
         Ok(ended) => ended,
-        Err(changed) => {
-            let why = format!("{changed} takes a restart; nothing was changed");
-            app.actions.note_outcome(note, Some(why.clone())).await;
+        Err(setting) => {
+            let why = format!("{setting} requires a restart; nothing was changed");
+            app.audit.record_event_outcome(entry, Some(why.clone())).await;
             return Err(why);
         }
     };
-    app.authority.take(read.policy);
-    // What was shown under other rules is looked at again.
-    app.actions.void_plans();
-    app.approvals.void();
-    app.actions.note_outcome(note, None).await;
-    let held = if held.is_empty() {
-        String::new()
-    } else {
-        format!("; a restart is needed for {}", held.join(", "))
-    };
-    Ok(format!(
-        "{} people signed in again{held}",
-        if ended == 0 { "no".to_owned() } else { ended.to_string() }
-    ))
+    app.authorizer.replace_policy(config.policy);
+    // They were authorized by the old rules.
+    app.actions.invalidate();
+    app.audit.record_event_outcome(entry, None).await;
+    Ok((ended_sessions, needs_restart))
 }
 
-/// What is another thing in the new configuration and is not taken now.
-fn takes_restart(old: &Config, new: &Config) -> Vec<&'static str> {
-    let differs = [
+fn settings_needing_restart(old: &Config, new: &Config) -> Vec<&'static str> {
+    let settings = [
         ("listen", old.listen != new.listen),
         ("data_dir", old.data_dir != new.data_dir),
         ("read_only", old.read_only != new.read_only),
@@ -71,8 +62,11 @@ fn takes_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         ("recipe", old.recipes != new.recipes),
         ("dead_letter", old.dead_letters != new.dead_letters),
         ("audit", old.audit != new.audit),
+        ("history", old.history != new.history),
         ("limits", old.limits != new.limits),
         ("thresholds", old.thresholds != new.thresholds),
+        ("alert", old.alerts != new.alerts),
+        ("metric", old.metric_paths != new.metric_paths),
     ];
-    differs.into_iter().filter(|(_, differs)| *differs).map(|(key, _)| key).collect()
+    settings.into_iter().filter(|(_, changed)| *changed).map(|(key, _)| key).collect()
 }

@@ -1,26 +1,26 @@
-//! The log: for people on a terminal, JSON lines for machines with `ZOOSCOPE_LOG_FORMAT=json`. It goes to stderr, for
-//! stdout carries the one line that says where the console listens.
+//! The log, on stderr. `ZOOSCOPE_LOG_FORMAT=json` selects JSON lines.
 //!
-//! Field names that are used throughout: `cluster`, `path`, `session`, `audit_id`, `error`. An error is logged once, where it
-//! is handled, with its chain of causes.
+//! Common fields are `cluster`, `path`, `session`, `audit_id` and `error`. An error is logged once, where it is handled.
 
 use std::io::IsTerminal;
 
 use tracing_subscriber::EnvFilter;
 
-/// Starts the log. `ZOOSCOPE_LOG` filters it, as `info,zooscope=debug`.
+/// The ZooKeeper client would log each failed attempt with the address of the internal relay.
+const DEFAULT_FILTER: &str = "warn,zooscope=info,zookeeper_client=error";
+
+/// `ZOOSCOPE_LOG` sets the filter, such as `info,zooscope=debug`.
 pub fn start() {
-    let filter =
-        EnvFilter::try_from_env("ZOOSCOPE_LOG").unwrap_or_else(|_| EnvFilter::new("warn,zooscope=info"));
+    let filter = EnvFilter::try_from_env("ZOOSCOPE_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let colours = std::io::stderr().is_terminal();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(colours)
         .with_writer(std::io::stderr)
-        // Where the log cannot be written, to say so there would panic.
+        // Reporting that the log cannot be written would panic.
         .log_internal_errors(false);
     let json = std::env::var("ZOOSCOPE_LOG_FORMAT").is_ok_and(|format| format == "json");
-    // A second start, as in tests that run several servers, keeps the first.
+    // Tests start several servers in one process. The first one configures the log.
     if json {
         builder.json().try_init().ok()
     } else {
@@ -28,8 +28,8 @@ pub fn start() {
     };
 }
 
-/// An error and its causes in one line.
-pub fn chain(error: &dyn std::error::Error) -> String {
+/// The error and its causes on one line.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

@@ -1,330 +1,402 @@
-//! Bulk: one action on many items, in batches. Each batch is a transaction with a marker and an audit trail of its own, so that a
-//! crash leaves what a crash in a single action leaves. A bulk runs on when the browser goes away, and not when the server does.
+//! Bulk jobs: one action on many items or znodes, in batches. Each batch is a transaction with its own audit entries.
+//!
+//! A job goes on if the browser is closed, but not if the server stops.
 
-mod board;
-mod draft;
-mod run;
-mod select;
+mod planning;
+mod runner;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zooscope_protocol::action::Batch;
-use zooscope_protocol::api::Execute;
-use zooscope_protocol::bulk::{BulkPlan, BulkProgress, BulkRequest, BulkState};
-use zooscope_protocol::{Action, Refusal, RefusalCode, ZnodePath};
+use parking_lot::Mutex;
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::bulk::{
+    BulkOutcome, BulkPlan, BulkPlanBody, BulkProgress, BulkRequest, BulkResult, BulkState,
+};
+use zooscope_protocol::{Action, PlanMessage, Refusal, RefusalCode, Role, Timestamp, ZnodePath};
 
-use super::{Actions, check, may_act, settle};
-use crate::app::{App, Watched};
-use crate::auth::Principal;
-use crate::auth::policy::Demands;
-use crate::auth::{Deed, Evidence};
-use board::Board;
-use draft::{alone, draft, probe};
+use super::{check_confirmation, check_live, validate};
+use crate::app::ClusterContext;
+use crate::auth::{Justification, Permission};
+use crate::clock;
+use runner::BulkRun;
 
-/// The bulks that were planned, run or have ended.
+/// Planned, running and finished jobs by digest.
 #[derive(Debug, Default)]
-pub(super) struct Bulks(Mutex<BTreeMap<String, Arc<Bulk>>>);
+pub(super) struct BulkJobs(Mutex<BTreeMap<String, Arc<BulkJob>>>);
 
-/// One bulk.
 #[derive(Debug)]
-pub(super) struct Bulk {
+struct BulkJob {
     cluster: String,
-    /// Whom it was planned for.
+    /// The subject of the person who can start the job.
     subject: String,
     plan: BulkPlan,
-    /// What is done, one for each item, with its size in bytes; one at least.
-    actions: Vec<(Action, usize)>,
-    /// Every path that any of them names.
-    touched: BTreeSet<ZnodePath>,
-    /// What is demanded of who does it.
-    demands: Demands,
-    at: Instant,
-    board: Board,
+    batching: Batching,
+    /// At least one.
+    items: Vec<BulkItem>,
+    affected_paths: BTreeSet<ZnodePath>,
+    planned_at: Instant,
+    progress: Mutex<Progress>,
 }
 
-/// How long a bulk may be begun after it was planned.
-const LIFE: Duration = Duration::from_secs(300);
-/// How many bulks are kept; beyond it the oldest that do not run go.
-const KEPT: usize = 20;
-/// How many run at once.
-const RUNNING: usize = 4;
+#[derive(Debug, Clone)]
+struct BulkItem {
+    action: Action,
+    /// About how many bytes it adds to a transaction.
+    bytes: usize,
+}
 
-impl Actions {
-    /// Plans a bulk on the newest revision, and says what is demanded of who does it.
-    pub async fn plan_bulk(
-        &self,
-        app: &App,
-        watched: &Watched,
-        request: BulkRequest,
-        who: &Principal,
-    ) -> Result<(BulkPlan, Demands), Refusal> {
+/// How the items of a job are combined to transactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Batching {
+    /// A few items of one directory. In a large batch, one item that a consumer takes delays all others.
+    Items,
+    /// Many znodes of a subtree, children before their parents.
+    Subtree,
+    /// Each item is a transaction.
+    Single,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// `None` until the job is started.
+    state: Option<BulkState>,
+    /// Why the job ended early.
+    reason: Option<String>,
+    idempotency_key: Option<String>,
+    started_by: Option<String>,
+    started_at: Option<Timestamp>,
+    ended_at: Option<Timestamp>,
+    results: Vec<BulkResult>,
+}
+
+/// How long a planned job can be started.
+const PLAN_LIFETIME: Duration = Duration::from_secs(300);
+/// Above this number, the oldest jobs that are not running are removed.
+const MAX_JOBS: usize = 20;
+/// The same for the number of items in all jobs.
+const MAX_ITEMS: usize = 500_000;
+const MAX_RUNNING: usize = 4;
+
+impl ClusterContext {
+    /// Plans a job, and returns what the policy requires to start it.
+    pub async fn plan_bulk(&self, request: BulkRequest) -> Result<BulkPlanBody, Refusal> {
         let kind = request.action.name();
-        let planned = self.bulks.plan(app, watched, request, who).await;
-        match planned {
-            Ok(planned) => Ok(planned),
-            Err(refusal) => Err(self.denied(who, kind, Some(&watched.cluster.name), None, refusal).await),
+        let planned = self.plan_job(request).await;
+        let (audit, principal) = (&self.app.audit, &self.principal);
+        let planned = audit.record_if_denied(principal, kind, Some(self.name()), None, planned).await;
+        let visible = self.visible_revision();
+        let (job, requirements) = planned.map_err(|mut refusal| {
+            visible.redact_text(None, &mut refusal.detail);
+            refusal
+        })?;
+        let mut plan = job.plan.clone();
+        if requirements.approvals > 0 {
+            plan.warnings.push(PlanMessage::new("needs_approval", NO_BULK_APPROVAL));
         }
+        self.app.actions.bulk_jobs.add(job);
+        plan.refused.iter_mut().for_each(|excluded| visible.redact_text(None, &mut excluded.detail));
+        Ok(BulkPlanBody { plan, requirements: requirements.into() })
     }
 
-    /// Begins a bulk that was reviewed, and returns at once.
+    /// Starts a reviewed job, and returns immediately. Repeating the request returns the progress.
     pub async fn execute_bulk(
         &self,
-        app: &App,
-        watched: &Watched,
         digest: &str,
-        request: &Execute,
-        who: &Principal,
+        request: &ExecuteRequest,
     ) -> Result<BulkProgress, Refusal> {
-        let cluster = &watched.cluster.name;
-        match self.bulks.execute(app, watched, digest, request, who) {
-            Ok(progress) => Ok(progress),
-            Err(refusal) => {
-                let known = self.bulks.get(digest, cluster).ok();
-                let kind = known.as_ref().map_or("bulk", |bulk| bulk.plan.action.name());
-                let subject = known.as_ref().map(|bulk| &bulk.plan.subject);
-                Err(self.denied(who, kind, Some(cluster), subject, refusal).await)
-            }
+        validate(request)?;
+        let job = self.visible_job(digest)?;
+        let started = self.start_bulk(&job, request);
+        let (audit, principal) = (&self.app.audit, &self.principal);
+        let (kind, subject) = (job.plan.action.name(), Some(&job.plan.subject));
+        audit.record_if_denied(principal, kind, Some(self.name()), subject, started).await?;
+        Ok(self.redacted_progress(&job, 0, 0))
+    }
+
+    fn start_bulk(&self, job: &Arc<BulkJob>, request: &ExecuteRequest) -> Result<(), Refusal> {
+        job.check_owner(&self.principal.subject)?;
+        check_live(&self.mirror().current())?;
+        check_confirmation(&job.plan.confirm, request)?;
+        if job.is_started_with(&request.idempotency_key)? {
+            return Ok(());
         }
-    }
-
-    /// How far a bulk is, with its results from number `after` on.
-    pub fn bulk(
-        &self,
-        cluster: &str,
-        digest: &str,
-        after: u32,
-        limit: usize,
-    ) -> Result<BulkProgress, Refusal> {
-        self.bulks.progress(cluster, digest, after, limit)
-    }
-
-    /// Tells a bulk to stop after the batch that is on its way.
-    pub async fn stop_bulk(
-        &self,
-        cluster: &str,
-        digest: &str,
-        who: &Principal,
-    ) -> Result<BulkProgress, Refusal> {
-        let stopped = self.bulks.stop(cluster, digest)?;
-        // It is stopped whether that can be written down or not.
-        let said = format!("stop the bulk {digest} of `{}` in {cluster}", stopped.subject);
-        let _ = self.note_event(who, "bulk", said).await;
-        Ok(stopped)
-    }
-
-    /// The bulks of a cluster that were begun since the server started, the newest first.
-    pub fn bulks(&self, cluster: &str) -> Vec<BulkProgress> {
-        self.bulks.list(cluster)
-    }
-}
-
-impl Bulks {
-    /// Plans a bulk on the newest revision, to be begun within five minutes.
-    pub(super) async fn plan(
-        &self,
-        app: &App,
-        watched: &Watched,
-        request: BulkRequest,
-        who: &Principal,
-    ) -> Result<(BulkPlan, Demands), Refusal> {
-        let probe = Action::Batch(Batch { actions: probe(&request) });
-        let name = watched.cluster.name.clone();
-        // Whoever may not do it is not told why it could not be done either.
-        select::allowed(app, who, &Deed::of(&probe), &request.select, &name)?;
-        let revision = settle::revision(watched, &probe).await;
-        may_act(&revision)?;
-        let (own, who) = (app.clone(), who.clone());
-        // Thousands of plans take a while, and others are to be served meanwhile.
-        let planned = tokio::task::spawn_blocking(move || draft(&own, &name, (&revision, &request), &who));
-        let bulk = planned.await.unwrap_or_else(|error| {
-            tracing::error!(%error, "a bulk was not planned");
-            Err(Refusal::new(RefusalCode::Internal, "the console failed at this; its log says why"))
-        })?;
-        let told = (bulk.plan.clone(), bulk.demands.clone());
-        self.keep(bulk)?;
-        Ok(told)
-    }
-
-    /// Begins a bulk that was reviewed. The same key gets its progress.
-    pub(super) fn execute(
-        &self,
-        app: &App,
-        watched: &Watched,
-        digest: &str,
-        request: &Execute,
-        who: &Principal,
-    ) -> Result<BulkProgress, Refusal> {
-        check(request)?;
-        let bulk = self.get(digest, &watched.cluster.name)?;
-        bulk.is_for(&who.subject)?;
-        may_act(&watched.mirror.current())?;
-        if !bulk.plan.confirm.accepts(&request.confirm) {
-            let detail = format!("what was typed is not {}; nothing was done", bulk.plan.confirm.what);
-            return Err(Refusal::new(RefusalCode::NotConfirmed, detail));
-        }
-        let running = self.lock().values().filter(|bulk| bulk.board.runs()).count();
-        if !bulk.board.is_begun() && running >= RUNNING {
+        let jobs = &self.app.actions.bulk_jobs;
+        if jobs.0.lock().values().filter(|job| job.is_running()).count() >= MAX_RUNNING {
             let detail =
-                format!("{RUNNING} bulks are running already; wait until one has ended, or stop one");
+                format!("{MAX_RUNNING} bulk jobs are already running; wait for one of them, or stop one");
             return Err(Refusal::new(RefusalCode::TooMany, detail));
         }
-        if !bulk.board.begun_with(&request.idempotency_key)? {
-            let evidence = Evidence {
-                reason: request.reason.trim(),
-                ticket: request.ticket.as_deref().map(str::trim),
-                typed: true,
-                approved: false,
-            };
-            let deeds = Deed::of(&bulk.actions[0].0);
-            let permit = app.authority.authorize(who, &deeds, &bulk.touched, &bulk.cluster, &evidence);
-            let permit = permit.map_err(alone)?;
-            self.begin(&bulk, &request.idempotency_key, &who.name)?;
-            let run = run::Run {
-                app: app.clone(),
-                watched: watched.clone(),
-                bulk: bulk.clone(),
-                who: who.clone(),
-                request: request.clone(),
-                permit,
-            };
-            let running = app.tasks.spawn(run.run());
-            app.tasks.spawn(async move {
-                if let Err(error) = running.await {
-                    tracing::error!(%error, "a bulk broke off");
-                    let because = "the console failed at this; its log says why".to_owned();
-                    bulk.board.end(BulkState::Broken, Some(because));
-                }
-            });
+        let justification = Justification {
+            reason: request.reason.trim(),
+            ticket: request.ticket.as_deref().map(str::trim),
+            confirmed: true,
+            approved: false,
+        };
+        let (principal, permissions) = (&self.principal, Permission::for_action(&job.items[0].action));
+        let permit = self
+            .app
+            .authorizer
+            .authorize(principal, &permissions, &job.affected_paths, self.name(), &justification)
+            .map_err(explain_approval)?;
+        jobs.start(job, &request.idempotency_key, &principal.name)?;
+        let run = BulkRun { context: self.clone(), job: job.clone(), request: request.clone(), permit };
+        let (running, job) = (self.app.tasks.spawn(run.run()), job.clone());
+        self.app.tasks.spawn(async move {
+            if let Err(error) = running.await {
+                tracing::error!(%error, "a bulk job crashed");
+                job.end(BulkState::Broken, Some("an internal error; see the server's log".to_owned()));
+            }
+        });
+        Ok(())
+    }
+
+    /// The progress of a job, with the results from number `after`.
+    pub fn bulk_progress(&self, digest: &str, after: u32, limit: usize) -> Result<BulkProgress, Refusal> {
+        let job = self.visible_job(digest)?;
+        Ok(self.redacted_progress(&job, after as usize, limit))
+    }
+
+    /// Stops a job after its current batch. Stopping does no harm, so every operator may stop the jobs of others.
+    pub async fn stop_bulk(&self, digest: &str) -> Result<BulkProgress, Refusal> {
+        if self.principal.role < Role::Operator {
+            let detail = "stopping a bulk job requires the role operator";
+            return Err(Refusal::new(RefusalCode::Forbidden, detail));
         }
-        self.get(digest, &watched.cluster.name).map(|bulk| bulk.progress(0, 0))
+        let job = self.visible_job(digest)?;
+        job.request_stop();
+        let detail = format!("stop the bulk {digest} of `{}` in {}", job.plan.subject, self.name());
+        // The job stops even if this cannot be recorded.
+        let _ = self.app.audit.record_event(&self.principal, "bulk", detail).await;
+        Ok(self.redacted_progress(&job, 0, 0))
     }
 
-    /// How far a bulk is, with its results from number `after` on.
-    pub(super) fn progress(
-        &self,
-        cluster: &str,
-        digest: &str,
-        after: u32,
-        limit: usize,
-    ) -> Result<BulkProgress, Refusal> {
-        Ok(self.get(digest, cluster)?.progress(after as usize, limit))
-    }
-
-    /// Tells a bulk to stop after the batch that is on its way.
-    pub(super) fn stop(&self, cluster: &str, digest: &str) -> Result<BulkProgress, Refusal> {
-        let bulk = self.get(digest, cluster)?;
-        bulk.board.stop();
-        Ok(bulk.progress(0, 0))
-    }
-
-    /// Those of a cluster that were begun, the newest first, without their results.
-    pub(super) fn list(&self, cluster: &str) -> Vec<BulkProgress> {
-        let known = self.lock();
-        let begun = known.values().filter(|bulk| bulk.cluster == cluster && bulk.board.is_begun());
-        let mut list: Vec<BulkProgress> = begun.map(|bulk| bulk.progress(0, 0)).collect();
+    /// The jobs that were started since the server started, newest first, without their results.
+    pub fn list_bulk_jobs(&self) -> Vec<BulkProgress> {
+        let jobs: Vec<_> = self.app.actions.bulk_jobs.0.lock().values().cloned().collect();
+        let started = jobs.iter().filter(|job| self.can_see(job) && job.is_started());
+        let mut list: Vec<_> = started.map(|job| self.redacted_progress(job, 0, 0)).collect();
         list.sort_by_key(|progress| std::cmp::Reverse(progress.began));
         list
     }
 
-    fn get(&self, digest: &str, cluster: &str) -> Result<Arc<Bulk>, Refusal> {
-        let known = self.lock();
-        known.get(digest).filter(|bulk| bulk.cluster == cluster).cloned().ok_or_else(unknown)
+    fn can_see(&self, job: &BulkJob) -> bool {
+        let visibility = self.app.authorizer.visibility(&self.principal, self.name());
+        job.cluster == self.name() && visibility.can_see(&job.plan.subject)
     }
 
-    fn keep(&self, bulk: Bulk) -> Result<(), Refusal> {
-        let mut known = self.lock();
-        // The same selection again is the same bulk, unless it has run.
-        if known.get(&bulk.plan.digest).is_some_and(|known| known.board.runs()) {
-            return Ok(());
+    fn visible_job(&self, digest: &str) -> Result<Arc<BulkJob>, Refusal> {
+        let job = self.app.actions.bulk_jobs.0.lock().get(digest).cloned();
+        job.filter(|job| self.can_see(job)).ok_or_else(unknown_job)
+    }
+
+    fn redacted_progress(&self, job: &BulkJob, after: usize, limit: usize) -> BulkProgress {
+        let mut progress = job.progress(after, limit);
+        let visible = self.visible_revision();
+        progress.results.retain(|result| visible.visibility().can_see(&result.path));
+        let details = progress.results.iter_mut().filter_map(|result| result.detail.as_mut());
+        details.chain(&mut progress.because).for_each(|text| visible.redact_text(None, text));
+        progress
+    }
+}
+
+impl BulkJobs {
+    fn add(&self, job: BulkJob) {
+        let mut jobs = self.0.lock();
+        // The same selection has the same digest, and must not replace a running job.
+        if jobs.get(&job.plan.digest).is_some_and(|job| job.is_running()) {
+            return;
         }
-        known.insert(bulk.plan.digest.clone(), Arc::new(bulk));
-        while known.len() > KEPT {
-            let idle = known.iter().filter(|(_, bulk)| !bulk.board.runs());
-            let Some(oldest) = idle.min_by_key(|(_, bulk)| bulk.at).map(|(digest, _)| digest.clone()) else {
+        jobs.insert(job.plan.digest.clone(), Arc::new(job));
+        let items =
+            |jobs: &BTreeMap<_, Arc<BulkJob>>| jobs.values().map(|job| job.items.len()).sum::<usize>();
+        while jobs.len() > MAX_JOBS || jobs.len() > 1 && items(&jobs) > MAX_ITEMS {
+            let idle = jobs.iter().filter(|(_, job)| !job.is_running());
+            let Some(oldest) = idle.min_by_key(|(_, job)| job.planned_at).map(|(digest, _)| digest.clone())
+            else {
                 break;
             };
-            known.remove(&oldest);
+            jobs.remove(&oldest);
         }
+    }
+
+    /// Fails if the job was already started, or invalidated in the meantime.
+    fn start(&self, job: &Arc<BulkJob>, key: &str, name: &str) -> Result<(), Refusal> {
+        let jobs = self.0.lock();
+        if !jobs.get(&job.plan.digest).is_some_and(|known| Arc::ptr_eq(known, job)) {
+            return Err(unknown_job());
+        }
+        job.start(key, name)
+    }
+
+    /// Discards all jobs that were not started, because they were planned under an older policy.
+    pub(super) fn invalidate(&self) {
+        self.0.lock().retain(|_, job| job.is_started());
+    }
+}
+
+impl BulkJob {
+    /// Only the person who planned a job can start it, and only for some time.
+    fn check_owner(&self, subject: &str) -> Result<(), Refusal> {
+        let is_expired = self.planned_at.elapsed() >= PLAN_LIFETIME && !self.is_started();
+        if self.subject == subject && !is_expired { Ok(()) } else { Err(unknown_job()) }
+    }
+
+    /// Whether the same request has already started the job. Fails if another request has.
+    fn is_started_with(&self, key: &str) -> Result<bool, Refusal> {
+        match self.progress.lock().idempotency_key.as_deref() {
+            None => Ok(false),
+            Some(known) if known == key => Ok(true),
+            Some(_) => Err(already_started()),
+        }
+    }
+
+    fn start(&self, key: &str, name: &str) -> Result<(), Refusal> {
+        let mut progress = self.progress.lock();
+        if progress.idempotency_key.is_some() {
+            return Err(already_started());
+        }
+        progress.idempotency_key = Some(key.to_owned());
+        progress.started_by = Some(name.to_owned());
+        progress.started_at = Some(clock::now());
+        progress.state = Some(BulkState::Running);
         Ok(())
     }
 
-    /// Notes that a bulk begins. Errors: it has begun, or is void meanwhile.
-    fn begin(&self, bulk: &Arc<Bulk>, key: &str, who: &str) -> Result<(), Refusal> {
-        let known = self.lock();
-        if !known.get(&bulk.plan.digest).is_some_and(|own| Arc::ptr_eq(own, bulk)) {
-            return Err(unknown());
+    fn is_started(&self) -> bool {
+        self.progress.lock().state.is_some()
+    }
+
+    fn is_running(&self) -> bool {
+        matches!(self.progress.lock().state, Some(BulkState::Running | BulkState::Stopping))
+    }
+
+    fn request_stop(&self) {
+        let mut progress = self.progress.lock();
+        if progress.state == Some(BulkState::Running) {
+            progress.state = Some(BulkState::Stopping);
         }
-        bulk.board.begin(key, who)
     }
 
-    /// What was planned and not begun is planned again.
-    pub(super) fn void(&self) {
-        self.lock().retain(|_, bulk| bulk.board.is_begun());
+    fn is_stopping(&self) -> bool {
+        self.progress.lock().state == Some(BulkState::Stopping)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Bulk>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn add_result(&self, result: BulkResult) {
+        self.progress.lock().results.push(result);
     }
-}
 
-impl Bulk {
-    /// Refuses whoever it was not planned for, and to begin it too long after it was planned.
-    fn is_for(&self, subject: &str) -> Result<(), Refusal> {
-        let fresh = self.at.elapsed() < LIFE;
-        let theirs = self.subject == subject;
-        if theirs && (fresh || self.board.is_begun()) { Ok(()) } else { Err(unknown()) }
+    fn end(&self, state: BulkState, reason: Option<String>) {
+        let mut progress = self.progress.lock();
+        (progress.state, progress.reason, progress.ended_at) = (Some(state), reason, Some(clock::now()));
     }
 
     fn progress(&self, after: usize, limit: usize) -> BulkProgress {
-        self.board.progress(&self.plan, after, limit)
+        let progress = self.progress.lock();
+        let to_u32 = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let count =
+            |outcome| to_u32(progress.results.iter().filter(|result| result.outcome == outcome).count());
+        let results: Vec<BulkResult> = progress.results.iter().skip(after).take(limit).cloned().collect();
+        let next = after + results.len();
+        BulkProgress {
+            digest: self.plan.digest.clone(),
+            action: self.plan.action.clone(),
+            subject: self.plan.subject.clone(),
+            who: progress.started_by.clone(),
+            state: progress.state.unwrap_or(BulkState::Planned),
+            because: progress.reason.clone(),
+            count: self.plan.count,
+            done: count(BulkOutcome::Done),
+            changed: count(BulkOutcome::Changed),
+            failed: count(BulkOutcome::Failed),
+            unknown: count(BulkOutcome::Unknown),
+            left: self.plan.count.saturating_sub(to_u32(progress.results.len())),
+            began: progress.started_at,
+            ended: progress.ended_at,
+            next: (next < progress.results.len()).then(|| to_u32(next)),
+            results,
+        }
     }
 }
 
-fn unknown() -> Refusal {
-    let detail = "there is no bulk with this digest, or it was planned too long ago; plan again. What was done of one before the \
-                  console was started again is in the audit log";
+fn already_started() -> Refusal {
+    let detail = "this bulk job was already started with another `idempotency_key`; see its progress";
+    Refusal::new(RefusalCode::BadRequest, detail)
+}
+
+fn unknown_job() -> Refusal {
+    let detail = "there is no bulk job with this digest, or its plan has expired; plan again. For jobs before a restart of the console, \
+                  see the audit log";
     Refusal::new(RefusalCode::UnknownPlan, detail)
+}
+
+const NO_BULK_APPROVAL: &str = "Some of these znodes need the approval of another person, which is only possible for single actions. Leave them \
+                                out, or act on them one by one.";
+
+fn explain_approval(refusal: Refusal) -> Refusal {
+    match refusal.code {
+        RefusalCode::NeedsApproval => Refusal::new(refusal.code, NO_BULK_APPROVAL),
+        _ => refusal,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::action::Confirm;
+    use zooscope_protocol::action::Confirmation;
     use zooscope_protocol::bulk::BulkAction;
 
     use super::*;
 
-    #[test]
-    fn a_bulk_is_begun_by_whom_it_was_planned_for_and_soon() {
-        let mut bulk = Bulk {
+    fn job() -> BulkJob {
+        BulkJob {
             cluster: "c".into(),
             subject: "local:ann".into(),
             plan: BulkPlan {
                 digest: "d".into(),
                 action: BulkAction::Delete {},
                 subject: ZnodePath::root(),
-                count: 1,
+                count: 3,
                 batches: 1,
                 refused: Vec::new(),
                 refused_count: 0,
                 warnings: Vec::new(),
                 effects: Vec::new(),
-                confirm: Confirm { what: String::new(), expected: "1".into() },
+                confirm: Confirmation { what: String::new(), expected: "3".into() },
             },
-            actions: Vec::new(),
-            touched: BTreeSet::new(),
-            demands: Demands::default(),
-            at: Instant::now(),
-            board: Board::new(1),
-        };
-        let code = |bulk: &Bulk, subject: &str| bulk.is_for(subject).err().map(|refusal| refusal.code);
-        assert_eq!(code(&bulk, "local:ann"), None);
-        assert_eq!(code(&bulk, "local:bob"), Some(RefusalCode::UnknownPlan));
-        bulk.at = Instant::now().checked_sub(LIFE).unwrap();
-        assert_eq!(code(&bulk, "local:ann"), Some(RefusalCode::UnknownPlan), "too late");
-        bulk.board.begin("k", "ann").unwrap();
-        assert_eq!(code(&bulk, "local:ann"), None, "whoever began it may ask again how it goes");
-        assert_eq!(code(&bulk, "local:bob"), Some(RefusalCode::UnknownPlan));
+            batching: Batching::Items,
+            items: Vec::new(),
+            affected_paths: BTreeSet::new(),
+            planned_at: Instant::now(),
+            progress: Mutex::default(),
+        }
+    }
+
+    #[test]
+    fn bulk_starts_only_for_its_owner_before_it_expires() {
+        let mut job = job();
+        let code = |job: &BulkJob, subject: &str| job.check_owner(subject).err().map(|refusal| refusal.code);
+        assert_eq!(code(&job, "local:ann"), None);
+        assert_eq!(code(&job, "local:bob"), Some(RefusalCode::UnknownPlan));
+        job.planned_at = Instant::now().checked_sub(PLAN_LIFETIME).unwrap();
+        assert_eq!(code(&job, "local:ann"), Some(RefusalCode::UnknownPlan));
+        job.start("k", "ann").unwrap();
+        assert_eq!(code(&job, "local:ann"), None, "the request can be repeated");
+        assert_eq!(code(&job, "local:bob"), Some(RefusalCode::UnknownPlan));
+    }
+
+    #[test]
+    fn bulk_state_follows_start_stop_and_end() {
+        let job = job();
+        assert!(!job.is_started() && !job.is_running());
+        assert!(!job.is_started_with("k").unwrap());
+        job.start("k", "ann").unwrap();
+        assert!(job.is_started_with("k").unwrap());
+        assert_eq!(job.is_started_with("other").unwrap_err().code, RefusalCode::BadRequest);
+        assert_eq!(job.start("k", "ann").unwrap_err().code, RefusalCode::BadRequest);
+        job.request_stop();
+        assert!(job.is_stopping() && job.is_running());
+        job.end(BulkState::Stopped, None);
+        assert!(!job.is_running());
     }
 }

@@ -1,66 +1,58 @@
-//! Points at which a test stops the console, to end it or ZooKeeper there. There are none in a release build.
+//! Failpoints let tests stop the console at a certain point of an action. Release builds have none.
 //!
-//! With `ZOOSCOPE_FAILPOINTS=FOLDER` a point stops when the file `arm` in that folder names it (`committed`, or `committed 3` for
-//! the third time that it is reached), writes `reached`, and goes on when `arm` is gone. With `committed panic` it panics there.
+//! With `ZOOSCOPE_FAILPOINTS=DIR`, the console stops at the failpoint that the file `DIR/arm` names, creates the file `DIR/reached`,
+//! and continues when `arm` is deleted. `committed 3` stops when the failpoint is reached for the third time, and `committed panic`
+//! panics there.
 
-/// A point of this name is reached.
 #[cfg(not(debug_assertions))]
-#[expect(clippy::unused_async, reason = "in a debug build it waits")]
+#[expect(clippy::unused_async, reason = "the debug version waits")]
 pub(super) async fn reach(_name: &'static str) {}
 
-/// A point of this name is reached.
 #[cfg(debug_assertions)]
 pub(super) async fn reach(name: &'static str) {
-    if let Some(armed) = armed::Armed::at(name) {
-        armed.wait().await;
+    if let Some(arm) = armed::stop_at(name) {
+        armed::wait(&arm).await;
     }
 }
 
 #[cfg(debug_assertions)]
 mod armed {
     use std::fs;
-    use std::path::PathBuf;
+    use std::path::{Path, PathBuf};
     use std::sync::atomic::{AtomicU32, Ordering};
     use std::time::Duration;
 
-    /// How often the point of the file was reached since the console started.
+    /// How often the armed failpoint was reached.
     static REACHED: AtomicU32 = AtomicU32::new(0);
 
-    /// A point that stops.
-    pub(super) struct Armed {
-        arm: PathBuf,
+    /// The path of the file `arm` if the console must stop here.
+    pub(super) fn stop_at(name: &str) -> Option<PathBuf> {
+        let directory = PathBuf::from(std::env::var_os("ZOOSCOPE_FAILPOINTS")?);
+        let arm = directory.join("arm");
+        let text = fs::read_to_string(&arm).ok()?;
+        let (armed, when) = text.trim().split_once(' ').unwrap_or((text.trim(), "1"));
+        if armed != name {
+            return None;
+        }
+        if when == "panic" {
+            fs::remove_file(&arm).ok()?;
+            #[expect(clippy::panic, reason = "a test needs it")]
+            {
+                panic!("failpoint {name}");
+            }
+        }
+        let count = REACHED.fetch_add(1, Ordering::Relaxed) + 1;
+        if when.parse() != Ok(count) {
+            return None;
+        }
+        fs::write(directory.join("reached"), name).ok()?;
+        Some(arm)
     }
 
-    impl Armed {
-        /// The point, if this is where it stops.
-        pub(super) fn at(name: &str) -> Option<Self> {
-            let folder = PathBuf::from(std::env::var_os("ZOOSCOPE_FAILPOINTS")?);
-            let arm = folder.join("arm");
-            let text = fs::read_to_string(&arm).ok()?;
-            let (wanted, time) = text.trim().split_once(' ').unwrap_or((text.trim(), "1"));
-            if wanted != name {
-                return None;
-            }
-            if time == "panic" {
-                fs::remove_file(&arm).ok()?;
-                #[expect(clippy::panic, reason = "a test wants to see what is left then")]
-                {
-                    panic!("a test wants it so");
-                }
-            }
-            let times = REACHED.fetch_add(1, Ordering::Relaxed) + 1;
-            if time.parse() != Ok(times) {
-                return None;
-            }
-            fs::write(folder.join("reached"), name).ok()?;
-            Some(Self { arm })
+    pub(super) async fn wait(arm: &Path) {
+        while arm.exists() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
         }
-
-        pub(super) async fn wait(self) {
-            while self.arm.exists() {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-            REACHED.store(0, Ordering::Relaxed);
-        }
+        REACHED.store(0, Ordering::Relaxed);
     }
 }

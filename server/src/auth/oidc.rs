@@ -1,10 +1,10 @@
-//! Signing in with an OpenID provider: the code flow with PKCE, and nothing else.
+//! Login with an OpenID provider: the authorization code flow with PKCE.
 
 mod logout;
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openidconnect::core::{
@@ -17,16 +17,18 @@ use openidconnect::{
     EmptyExtraTokenFields, HttpRequest, HttpResponse, IdTokenFields, IssuerUrl, Nonce, PkceCodeChallenge,
     PkceCodeVerifier, RedirectUrl, Scope, StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
 };
+use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use zooscope_protocol::access::Mode;
+use zooscope_protocol::auth::AuthMode;
 
-use super::principal::Principal;
-use super::secret::{hash, id};
-use crate::clock;
-use crate::config::auth::{Oidc, Roles};
+use super::Principal;
+use super::settings::{Oidc, Roles};
+use crate::secret::{random_id, sha256};
+use crate::telemetry::error_chain;
+use crate::{clock, http_client};
 
-/// The signatures that are accepted: with a key pair only.
+/// The accepted signatures. Symmetric keys are not supported.
 const ALGORITHMS: [CoreJwsSigningAlgorithm; 6] = [
     CoreJwsSigningAlgorithm::RsaSsaPkcs1V15Sha256,
     CoreJwsSigningAlgorithm::RsaSsaPssSha256,
@@ -36,10 +38,9 @@ const ALGORITHMS: [CoreJwsSigningAlgorithm; 6] = [
     CoreJwsSigningAlgorithm::EdDsa,
 ];
 
-/// The longest answer of the provider, in bytes.
-const LONGEST: usize = 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 
-/// All claims that the library does not know.
+/// The claims that are not part of the standard.
 #[derive(Debug, Serialize, Deserialize)]
 struct Claims {
     #[serde(flatten)]
@@ -58,7 +59,7 @@ type Tokens = StandardTokenResponse<
     >,
     CoreTokenType,
 >;
-type Known<Auth, Token> = Client<
+type OidcClient<Auth, Token> = Client<
     Claims,
     CoreAuthDisplay,
     CoreGenderClaim,
@@ -77,50 +78,45 @@ type Known<Auth, Token> = Client<
     Token,
     Token,
 >;
-type Console = Known<openidconnect::EndpointSet, openidconnect::EndpointMaybeSet>;
+type ConfiguredClient = OidcClient<openidconnect::EndpointSet, openidconnect::EndpointMaybeSet>;
 
-/// The provider.
 #[derive(Debug)]
 pub struct Provider {
     config: Oidc,
     roles: RwLock<Roles>,
-    /// The orders to sign somebody out that were followed, until they are too old to be given again.
-    ordered: Mutex<logout::Ordered>,
     http: reqwest::Client,
-    found: tokio::sync::Mutex<Option<Found>>,
-    begun: Mutex<HashMap<[u8; 32], Begun>>,
+    metadata_cache: tokio::sync::Mutex<Option<ProviderMetadata>>,
+    pending_logins: Mutex<HashMap<[u8; 32], PendingLogin>>,
+    logout_tokens: Mutex<logout::LogoutTokens>,
 }
 
 #[derive(Debug, Clone)]
-struct Found {
+struct ProviderMetadata {
     metadata: Arc<CoreProviderMetadata>,
-    at: Instant,
+    fetched_at: Instant,
 }
 
-/// A signing in that has begun.
+/// A login between the redirect to the provider and its callback, found by the hash of its state.
 #[derive(Debug)]
-struct Begun {
+struct PendingLogin {
     nonce: Nonce,
     verifier: PkceCodeVerifier,
-    /// The hash of what the browser that began it keeps.
-    browser: [u8; 32],
-    back: String,
-    /// Who must prove who they are again, where it is about that.
-    again: Option<String>,
+    /// The hash of the cookie, which binds the login to one browser.
+    cookie_hash: [u8; 32],
+    return_to: String,
+    /// The subject that must authenticate again, if this is a step-up.
+    step_up_subject: Option<String>,
     address: IpAddr,
-    at: Instant,
+    started_at: Instant,
 }
 
-/// Where to send the browser, and what it keeps until it comes back.
 #[derive(Debug)]
-pub struct Start {
-    /// The address.
+pub struct LoginRedirect {
     pub url: String,
-    /// What it keeps.
     pub cookie: String,
 }
 
-/// What the provider sends back with the browser.
+/// The query of the provider's redirect back to the console.
 #[derive(Debug, Deserialize)]
 pub struct Callback {
     code: Option<String>,
@@ -129,280 +125,308 @@ pub struct Callback {
     error: Option<String>,
 }
 
-/// Why somebody is not let in. The text is for the log; a person is told less.
+/// Why a login failed. The texts are for the log, the login page says less.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The provider cannot be reached, or does not say what it must.
-    #[error("the provider does not answer as it must: {0}")]
+    #[error("request to the OpenID provider failed: {0}")]
     Provider(String),
-    /// Too many have begun and not finished.
-    #[error("too many sign in at once")]
+    #[error("too many requests")]
     Busy,
-    /// What came back was not begun here, by this browser, a short while ago.
-    #[error("the answer belongs to nothing that this browser began: {0}")]
-    Foreign(&'static str),
-    /// The provider says no.
-    #[error("the provider says no: {0}")]
+    #[error("the callback doesn't match a login of this browser: {0}")]
+    Mismatch(&'static str),
+    #[error("the OpenID provider refused the login: {0}")]
     Refused(String),
-    /// The token is not to be believed.
-    #[error("the token is not to be believed: {0}")]
+    #[error("invalid token: {0}")]
     Token(String),
-    /// They are known and have no role.
-    #[error("`{0}` has no role here")]
+    #[error("`{0}` has no role")]
     NoRole(String),
 }
 
-impl Provider {
-    /// How long a person may take to sign in.
-    const LIFE: Duration = Duration::from_secs(600);
-    /// How many may be at it at once.
-    const LIMIT: usize = 10_000;
-    /// How many of them from one address.
-    const OF_ONE: usize = 100;
-    /// How long the provider's keys are kept, and how soon they may be asked for again.
-    const FRESH: Duration = Duration::from_secs(3_600);
-    const SOON: Duration = Duration::from_secs(60);
-    /// How far clocks may differ, in seconds, and how old a new proof may be.
-    const SKEW: i64 = 60;
+struct VerifiedClaims {
+    subject: String,
+    name: Option<String>,
+    authenticated_at: Option<i64>,
+    all: Map<String, Value>,
+}
 
-    /// The provider of this configuration. It is asked when somebody signs in.
+impl Provider {
+    const LOGIN_LIFETIME: Duration = Duration::from_secs(600);
+    const MAX_PENDING_LOGINS: usize = 10_000;
+    const MAX_PENDING_LOGINS_PER_ADDRESS: usize = 100;
+    const METADATA_MAX_AGE: Duration = Duration::from_secs(3_600);
+    const METADATA_MIN_AGE: Duration = Duration::from_secs(60);
+    const MAX_CLOCK_SKEW_SECONDS: i64 = 60;
+
+    /// Doesn't connect to the provider yet.
     pub fn new(config: Oidc) -> Result<Self, String> {
-        // reqwest takes the process's default provider of cryptography; an error means that one is installed already.
-        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
-        let http = reqwest::Client::builder()
-            // A redirect would lead to where the configuration does not.
-            .redirect(reqwest::redirect::Policy::none())
-            .timeout(Duration::from_secs(10))
-            .build()
-            .map_err(|error| format!("no client of the provider: {}", crate::telemetry::chain(&error)))?;
         Ok(Self {
             roles: RwLock::new(config.roles.clone()),
-            ordered: Mutex::default(),
             config,
-            http,
-            found: tokio::sync::Mutex::default(),
-            begun: Mutex::default(),
+            http: http_client::new()?,
+            metadata_cache: tokio::sync::Mutex::default(),
+            pending_logins: Mutex::default(),
+            logout_tokens: Mutex::default(),
         })
     }
 
-    /// Takes other roles, for those who sign in from now on.
+    /// Replaces the roles of future logins.
     pub(super) fn set_roles(&self, roles: Roles) {
-        *self.roles.write().unwrap_or_else(PoisonError::into_inner) = roles;
+        *self.roles.write() = roles;
     }
 
-    /// Begins. With `again` it is somebody known who must prove who they are anew.
-    pub async fn begin(&self, back: String, again: Option<String>, address: IpAddr) -> Result<Start, Error> {
-        let found = self.found(Self::FRESH).await?;
-        let client = self.client(&found)?;
+    /// Starts a login, or a step-up if there is a `step_up_subject`: the provider then asks for the credentials again.
+    pub async fn start_login(
+        &self,
+        return_to: String,
+        step_up_subject: Option<String>,
+        address: IpAddr,
+    ) -> Result<LoginRedirect, Error> {
+        let client = self.client(&self.metadata(Self::METADATA_MAX_AGE).await?)?;
         let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
         let mut request = client
             .authorize_url(
                 AuthenticationFlow::<CoreResponseType>::AuthorizationCode,
-                || CsrfToken::new(id()),
-                || Nonce::new(id()),
+                || CsrfToken::new(random_id()),
+                || Nonce::new(random_id()),
             )
             .set_pkce_challenge(challenge)
             .add_scopes(self.config.scopes.iter().cloned().map(Scope::new));
-        if again.is_some() {
+        if step_up_subject.is_some() {
             request = request.add_prompt(CoreAuthPrompt::Login).set_max_age(Duration::ZERO);
         }
         let (url, state, nonce) = request.url();
-        let cookie = id();
-        let browser = hash(cookie.as_bytes());
-        let begun = Begun { nonce, verifier, browser, back, again, address, at: Instant::now() };
-        let mut all = self.begun.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, begun| begun.at.elapsed() < Self::LIFE);
-        // Who begins again and again gives up what they began first, not what others did.
-        let own = all.iter().filter(|(_, begun)| begun.address == address);
-        if own.clone().count() >= Self::OF_ONE {
-            let oldest = own.min_by_key(|(_, begun)| begun.at).map(|(state, _)| *state);
-            oldest.and_then(|state| all.remove(&state));
+        let cookie = random_id();
+        let login = PendingLogin {
+            nonce,
+            verifier,
+            cookie_hash: sha256(cookie.as_bytes()),
+            return_to,
+            step_up_subject,
+            address,
+            started_at: Instant::now(),
+        };
+        let mut pending = self.pending_logins.lock();
+        pending.retain(|_, login| login.started_at.elapsed() < Self::LOGIN_LIFETIME);
+        // A client with too many logins loses its own oldest one, not those of others.
+        let own = pending.iter().filter(|(_, login)| login.address == address);
+        if own.clone().count() >= Self::MAX_PENDING_LOGINS_PER_ADDRESS {
+            let oldest = own.min_by_key(|(_, login)| login.started_at).map(|(state, _)| *state);
+            oldest.and_then(|state| pending.remove(&state));
         }
-        if all.len() >= Self::LIMIT {
+        if pending.len() >= Self::MAX_PENDING_LOGINS {
             return Err(Error::Busy);
         }
-        all.insert(hash(state.secret().as_bytes()), begun);
-        Ok(Start { url: url.to_string(), cookie })
+        pending.insert(sha256(state.secret().as_bytes()), login);
+        Ok(LoginRedirect { url: url.to_string(), cookie })
     }
 
-    /// Ends it: who signed in, and where their browser wants to go on.
-    pub async fn finish(
+    /// Returns the principal and the path to return to.
+    pub async fn finish_login(
         &self,
         callback: Callback,
         cookie: Option<&str>,
         address: IpAddr,
     ) -> Result<(Principal, String), Error> {
-        let state = callback.state.as_deref().ok_or(Error::Foreign("no state"))?;
-        let begun = {
-            let mut all = self.begun.lock().unwrap_or_else(PoisonError::into_inner);
-            all.remove(&hash(state.as_bytes()))
+        let state = callback.state.as_deref().ok_or(Error::Mismatch("no state"))?;
+        let login = {
+            let mut pending = self.pending_logins.lock();
+            pending.remove(&sha256(state.as_bytes()))
         };
-        let begun =
-            begun.filter(|begun| begun.at.elapsed() < Self::LIFE).ok_or(Error::Foreign("unknown state"))?;
-        // Another's browser that is led here with somebody's code would be signed in as that somebody.
-        if cookie.map(|cookie| hash(cookie.as_bytes())) != Some(begun.browser) {
-            return Err(Error::Foreign("another browser began it"));
+        let login = login
+            .filter(|login| login.started_at.elapsed() < Self::LOGIN_LIFETIME)
+            .ok_or(Error::Mismatch("unknown state"))?;
+        // Otherwise an attacker could sign a victim's browser in to the attacker's account.
+        if cookie.map(|cookie| sha256(cookie.as_bytes())) != Some(login.cookie_hash) {
+            return Err(Error::Mismatch("another browser started the login"));
         }
         if callback.iss.as_ref().is_some_and(|iss| *iss != self.config.issuer) {
-            return Err(Error::Foreign("another provider answers"));
+            return Err(Error::Mismatch("wrong issuer"));
         }
         if let Some(error) = callback.error {
             return Err(Error::Refused(error.chars().take(100).collect()));
         }
-        let code = callback.code.ok_or(Error::Foreign("no code"))?;
-        let found = self.found(Self::FRESH).await?;
-        let client = self.client(&found)?;
+        let code = callback.code.ok_or(Error::Mismatch("no code"))?;
+        let client = self.client(&self.metadata(Self::METADATA_MAX_AGE).await?)?;
         let http = self.http.clone();
-        let http = move |request| ask(http.clone(), request);
+        let http = move |request| send_request(http.clone(), request);
         let tokens = client
             .exchange_code(AuthorizationCode::new(code))
             .map_err(|error| Error::Provider(error.to_string()))?
-            .set_pkce_verifier(begun.verifier)
+            .set_pkce_verifier(login.verifier)
             .request_async(&http)
             .await
-            .map_err(|error| Error::Provider(crate::telemetry::chain(&error)))?;
-        let claims = match self.claims(&client, &tokens, &begun.nonce) {
-            Err(Error::Token(first)) => {
-                // The provider may have new keys; it is asked for them once a minute at most.
-                let fresh = self.found(Self::SOON).await?;
-                if fresh.at == found.at {
-                    return Err(Error::Token(first));
-                }
-                self.claims(&self.client(&fresh)?, &tokens, &begun.nonce)?
-            }
-            other => other?,
+            .map_err(|error| Error::Provider(error_chain(&error)))?;
+        let claims = self.verify_with_keys(|client| verify_claims(client, &tokens, &login.nonce)).await?;
+        let principal = self.principal(claims, address, login.step_up_subject.is_some())?;
+        if login.step_up_subject.is_some_and(|subject| subject != principal.subject) {
+            return Err(Error::Mismatch("another user authenticated"));
+        }
+        Ok((principal, login.return_to))
+    }
+
+    /// Verifies a token. If that fails, it is tried again with new keys of the provider, which are fetched at most once a minute.
+    async fn verify_with_keys<T>(
+        &self,
+        verify: impl Fn(&ConfiguredClient) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let known = self.metadata(Self::METADATA_MAX_AGE).await?;
+        let error = match verify(&self.client(&known)?) {
+            Err(error @ Error::Token(_)) => error,
+            result => return result,
         };
-        let who = self.principal(claims, address, begun.again.is_some())?;
-        if begun.again.is_some_and(|again| again != who.subject) {
-            return Err(Error::Foreign("somebody else proved who they are"));
-        }
-        Ok((who, begun.back))
+        let newest = self.metadata(Self::METADATA_MIN_AGE).await?;
+        if newest.fetched_at == known.fetched_at { Err(error) } else { verify(&self.client(&newest)?) }
     }
 
-    fn claims(&self, client: &Console, tokens: &Tokens, nonce: &Nonce) -> Result<Signed, Error> {
-        let token = tokens.id_token().ok_or_else(|| Error::Token("there is none".to_owned()))?;
-        let verifier = client.id_token_verifier().set_allowed_algs(ALGORITHMS);
-        let claims =
-            token.claims(&verifier, nonce).map_err(|error| Error::Token(crate::telemetry::chain(&error)))?;
-        let named = claims.preferred_username().map(|name| name.to_string());
-        Ok(Signed {
-            subject: claims.subject().to_string(),
-            name: named,
-            proved: claims.auth_time().map(|time| time.timestamp()),
-            all: claims.additional_claims().all.clone(),
-        })
-    }
-
-    fn principal(&self, signed: Signed, address: IpAddr, again: bool) -> Result<Principal, Error> {
+    fn principal(
+        &self,
+        claims: VerifiedClaims,
+        address: IpAddr,
+        is_step_up: bool,
+    ) -> Result<Principal, Error> {
         let now = clock::now().0 / 1_000;
-        let seconds = |claim: &str| signed.all.get(claim).and_then(Value::as_i64);
-        if signed.all.contains_key("nbf") && seconds("nbf").is_none_or(|nbf| nbf > now + Self::SKEW) {
-            return Err(Error::Token("it is not valid yet".to_owned()));
+        if let Some(not_before) = claims.all.get("nbf")
+            && not_before.as_i64().is_none_or(|seconds| seconds > now + Self::MAX_CLOCK_SKEW_SECONDS)
+        {
+            return Err(Error::Token("not valid yet".to_owned()));
         }
-        if again && signed.proved.is_none_or(|proved| (now - proved).abs() > Self::SKEW) {
-            return Err(Error::Token("it does not say that the person just proved who they are".to_owned()));
+        let age = claims.authenticated_at.map(|seconds| now - seconds);
+        if is_step_up && age.is_none_or(|age| age.abs() > Self::MAX_CLOCK_SKEW_SECONDS) {
+            return Err(Error::Token("the user didn't authenticate again".to_owned()));
         }
-        // Who comes back from a provider that still knew them has proved nothing now.
-        let ago = signed.proved.map(|proved| Duration::from_secs(u64::try_from(now - proved).unwrap_or(0)));
-        let proved = ago.and_then(|ago| Instant::now().checked_sub(ago));
-        if signed.subject.is_empty() || signed.subject.len() > 255 {
-            return Err(Error::Token("its subject is none".to_owned()));
-        }
-        let groups: BTreeSet<String> = match signed.all.get(&self.config.groups_claim) {
+        // The provider may have authenticated the user long ago.
+        let age = age.map(|age| Duration::from_secs(u64::try_from(age).unwrap_or(0)));
+        let authenticated_at = age.and_then(|age| Instant::now().checked_sub(age));
+        check_subject(&claims.subject)?;
+        let groups: BTreeSet<String> = match claims.all.get(&self.config.groups_claim) {
             Some(Value::Array(groups)) => {
                 groups.iter().filter_map(Value::as_str).map(str::to_owned).collect()
             }
             Some(Value::String(group)) => BTreeSet::from([group.clone()]),
             _ => BTreeSet::new(),
         };
-        let subject = format!("oidc:{}#{}", self.config.issuer, signed.subject);
-        let known = Instant::now();
-        let roles = self.roles.read().unwrap_or_else(PoisonError::into_inner);
+        let subject = self.subject(&claims.subject);
+        let role_checked_at = Instant::now();
+        let roles = self.roles.read();
         let (role, approver) =
-            roles.of(&signed.subject, &groups).ok_or_else(|| Error::NoRole(subject.clone()))?;
-        let shown = |name: &String| !name.is_empty() && name.len() <= 200 && !name.contains(char::is_control);
-        Ok(Principal {
-            name: signed.name.filter(shown).unwrap_or(signed.subject),
-            subject,
-            role,
-            address,
-            mode: Mode::Oidc,
-            approver,
-            proved,
-            known,
-            session: None,
-            token: None,
-        })
+            roles.highest_role(&claims.subject, &groups).ok_or_else(|| Error::NoRole(subject.clone()))?;
+        let is_printable =
+            |name: &String| !name.is_empty() && name.len() <= 200 && !name.contains(char::is_control);
+        let name = claims.name.filter(is_printable).unwrap_or(claims.subject);
+        let principal = Principal::new(AuthMode::Oidc, subject, &name, role, address);
+        Ok(Principal { approver, authenticated_at, role_checked_at, ..principal })
     }
 
-    fn client(&self, found: &Found) -> Result<Console, Error> {
-        let redirect = RedirectUrl::new(self.config.redirect_url.clone())
+    /// The subject of a principal. Subjects of different providers never collide.
+    fn subject(&self, subject: &str) -> String {
+        format!("oidc:{}#{subject}", self.config.issuer)
+    }
+
+    fn client(&self, metadata: &ProviderMetadata) -> Result<ConfiguredClient, Error> {
+        let redirect_url = RedirectUrl::new(self.config.redirect_url.clone())
             .map_err(|error| Error::Provider(error.to_string()))?;
         let secret =
             self.config.client_secret.as_ref().map(|secret| ClientSecret::new(secret.expose().to_owned()));
         let id = ClientId::new(self.config.client_id.clone());
-        Ok(Client::from_provider_metadata(CoreProviderMetadata::clone(&found.metadata), id, secret)
-            .set_redirect_uri(redirect))
+        Ok(Client::from_provider_metadata(CoreProviderMetadata::clone(&metadata.metadata), id, secret)
+            .set_redirect_uri(redirect_url))
     }
 
-    /// What the provider says of itself, not older than so.
-    async fn found(&self, age: Duration) -> Result<Found, Error> {
-        let mut found = self.found.lock().await;
-        if let Some(found) = found.as_ref().filter(|found| found.at.elapsed() < age) {
-            return Ok(found.clone());
+    /// The provider's endpoints and keys, from the cache if they are not older than `max_age`.
+    async fn metadata(&self, max_age: Duration) -> Result<ProviderMetadata, Error> {
+        let mut cache = self.metadata_cache.lock().await;
+        if let Some(cached) = cache.as_ref().filter(|cached| cached.fetched_at.elapsed() < max_age) {
+            return Ok(cached.clone());
         }
         let issuer =
             IssuerUrl::new(self.config.issuer.clone()).map_err(|error| Error::Provider(error.to_string()))?;
         let http = self.http.clone();
-        let http = move |request| ask(http.clone(), request);
+        let http = move |request| send_request(http.clone(), request);
         let metadata = CoreProviderMetadata::discover_async(issuer, &http)
             .await
-            .map_err(|error| Error::Provider(crate::telemetry::chain(&error)))?;
-        let new = Found { metadata: Arc::new(metadata), at: Instant::now() };
-        *found = Some(new.clone());
-        Ok(new)
+            .map_err(|error| Error::Provider(error_chain(&error)))?;
+        let fetched = ProviderMetadata { metadata: Arc::new(metadata), fetched_at: Instant::now() };
+        *cache = Some(fetched.clone());
+        Ok(fetched)
     }
 }
 
-/// Asks the provider. The client is owned, so that the request's future borrows nothing.
-async fn ask(client: reqwest::Client, request: HttpRequest) -> Result<HttpResponse, Unanswered> {
-    let request = reqwest::Request::try_from(request)?;
-    let mut response = client.execute(request).await?;
-    let mut answer = axum::http::Response::builder().status(response.status());
+fn verify_claims(client: &ConfiguredClient, tokens: &Tokens, nonce: &Nonce) -> Result<VerifiedClaims, Error> {
+    let token = tokens.id_token().ok_or_else(|| Error::Token("missing ID token".to_owned()))?;
+    let verifier = client.id_token_verifier().set_allowed_algs(ALGORITHMS);
+    let claims = token.claims(&verifier, nonce).map_err(|error| Error::Token(error_chain(&error)))?;
+    Ok(VerifiedClaims {
+        subject: claims.subject().to_string(),
+        name: claims.preferred_username().map(|name| name.to_string()),
+        authenticated_at: claims.auth_time().map(|time| time.timestamp()),
+        all: claims.additional_claims().all.clone(),
+    })
+}
+
+fn check_subject(subject: &str) -> Result<(), Error> {
+    if subject.is_empty() || subject.len() > 255 {
+        return Err(Error::Token("the subject is empty or too long".to_owned()));
+    }
+    Ok(())
+}
+
+/// Owns the client, because the future must not borrow.
+async fn send_request(client: reqwest::Client, request: HttpRequest) -> Result<HttpResponse, RequestError> {
+    let mut response = client.execute(reqwest::Request::try_from(request)?).await?;
+    let mut builder = axum::http::Response::builder().status(response.status());
     for (name, value) in response.headers() {
-        answer = answer.header(name, value);
+        builder = builder.header(name, value);
     }
     let mut body = Vec::new();
-    while let Some(piece) = response.chunk().await? {
-        if body.len() + piece.len() > LONGEST {
-            return Err(Unanswered::TooLong);
+    while let Some(chunk) = response.chunk().await? {
+        if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+            return Err(RequestError::TooLong);
         }
-        body.extend_from_slice(&piece);
+        body.extend_from_slice(&chunk);
     }
-    answer.body(body).map_err(Unanswered::Http)
+    Ok(builder.body(body)?)
 }
 
-/// What a token says, once it is believed.
-struct Signed {
-    subject: String,
-    name: Option<String>,
-    proved: Option<i64>,
-    all: Map<String, Value>,
-}
-
-/// Why the provider gave no answer.
 #[derive(Debug, thiserror::Error)]
-enum Unanswered {
-    /// It cannot be reached.
-    #[error("it cannot be reached")]
-    Unreachable(#[from] reqwest::Error),
-    /// It goes on for too long.
-    #[error("its answer is too long")]
+enum RequestError {
+    #[error("the request failed")]
+    Request(#[from] reqwest::Error),
+    #[error("the response is too long")]
     TooLong,
-    /// It is none.
-    #[error("its answer is none")]
-    Http(#[source] axum::http::Error),
+    #[error("the response is invalid")]
+    Invalid(#[from] axum::http::Error),
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn pending_login_expires() {
+        let toml = "mode = 'oidc'\n[oidc]\nissuer = 'http://127.0.0.1:1'\nclient_id = 'zooscope'\n\
+                    redirect_url = 'http://127.0.0.1:9180/oidc/callback'\nroles = { admin = ['zk'] }";
+        let provider = Provider::new(crate::config::auth::tests::check(toml).unwrap().oidc.unwrap()).unwrap();
+        let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
+        for (age, is_known) in [(Duration::ZERO, true), (Provider::LOGIN_LIFETIME, false)] {
+            let login = PendingLogin {
+                nonce: Nonce::new("nonce".into()),
+                verifier: PkceCodeVerifier::new("v".repeat(43)),
+                cookie_hash: sha256(b"browser"),
+                return_to: "/".into(),
+                step_up_subject: None,
+                address,
+                started_at: Instant::now().checked_sub(age).unwrap(),
+            };
+            provider.pending_logins.lock().insert(sha256(b"state"), login);
+            let callback =
+                Callback { code: Some("code".into()), state: Some("state".into()), iss: None, error: None };
+            match provider.finish_login(callback, Some("browser"), address).await.unwrap_err() {
+                // A known login continues with a request to the provider, which isn't there.
+                Error::Provider(_) => assert!(is_known),
+                error => assert!(!is_known && matches!(error, Error::Mismatch("unknown state")), "{error}"),
+            }
+        }
+    }
+}

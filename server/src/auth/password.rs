@@ -1,28 +1,27 @@
-//! Passwords: Argon2id hashes, and how many are computed at once.
+//! Argon2id password hashes. Few are computed at the same time, because each takes 19 MiB or more.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use argon2::password_hash::PasswordHasher as _;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::{Algorithm, Argon2, Block, Params, Version};
+use parking_lot::Mutex;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
-/// The longest password, in bytes.
-pub const LONGEST: usize = 1_024;
-/// The shortest that is hashed, in characters.
-const SHORTEST: usize = 8;
-/// The memory of a new hash in KiB, its passes and its lanes: the least that OWASP asks for, and that is accepted.
+pub const MAX_PASSWORD_BYTES: usize = 1_024;
+const MIN_PASSWORD_CHARS: usize = 8;
+// The parameters of new hashes, which are the minimum that OWASP recommends. Weaker hashes are rejected.
 const MEMORY_KIB: u32 = 19_456;
 const PASSES: u32 = 2;
 const LANES: u32 = 1;
-/// The most memory that a stored hash may ask for, in KiB, and the most passes.
-const MOST_MEMORY_KIB: u32 = 131_072;
-const MOST_PASSES: u32 = 16;
+// The limits for stored hashes. A higher cost would make signing in a denial of service.
+const MAX_MEMORY_KIB: u32 = 131_072;
+const MAX_PASSES: u32 = 16;
 
-/// The hash of a password, in the form that is kept.
+/// A password hash in the PHC string format.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Phc {
     text: String,
@@ -37,46 +36,46 @@ impl std::fmt::Debug for Phc {
 }
 
 impl Phc {
-    /// Reads a hash. Errors: a sentence that says what is wrong; it shows nothing of the text.
+    /// Parses a hash. The error doesn't contain the text, which may be a password.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let make = "make it with `zooscope hash-password`";
-        let hash = PasswordHash::new(text).map_err(|_| {
-            format!("`password` is the hash of a password, never the password itself; {make}")
-        })?;
+        let make = "create it with `zooscope hash-password`";
+        let hash = PasswordHash::new(text)
+            .map_err(|_| format!("`password` must be a password hash, not the password itself; {make}"))?;
         if hash.algorithm.as_str() != "argon2id" {
-            return Err(format!("`password` is no Argon2id hash; {make}"));
+            return Err(format!("`password` is not an Argon2id hash; {make}"));
         }
         if hash.salt.is_none() || hash.hash.is_none_or(|hash| hash.len() < 32) {
-            return Err(format!("`password` is no whole hash; {make}"));
+            return Err(format!("`password` is an incomplete hash; {make}"));
         }
         let params =
-            Params::try_from(&hash).map_err(|_| format!("`password` has wrong parameters; {make}"))?;
+            Params::try_from(&hash).map_err(|_| format!("`password` has invalid parameters; {make}"))?;
         if hash.version != Some(19)
             || params.m_cost() < MEMORY_KIB
             || params.t_cost() < PASSES
             || params.p_cost() != LANES
         {
             return Err(format!(
-                "`password` is a weak hash (at least m={MEMORY_KIB},t={PASSES},p={LANES} of version 19); {make}"
+                "`password` is a weak hash (minimum: version 19, m={MEMORY_KIB},t={PASSES},p={LANES}); {make}"
             ));
         }
-        if params.m_cost() > MOST_MEMORY_KIB || params.t_cost() > MOST_PASSES {
+        if params.m_cost() > MAX_MEMORY_KIB || params.t_cost() > MAX_PASSES {
             return Err(format!(
-                "`password` asks for more than m={MOST_MEMORY_KIB},t={MOST_PASSES}, so that signing in would be an attack; {make}"
+                "`password` is too expensive to verify (maximum: m={MAX_MEMORY_KIB},t={MAX_PASSES}); {make}"
             ));
         }
         Ok(Self { text: text.to_owned(), memory: params.m_cost(), passes: params.t_cost() })
     }
 
-    /// Hashes a password. Errors: a sentence that says what is wrong with it.
-    pub fn of(password: &str) -> Result<Self, String> {
-        if password.chars().count() < SHORTEST || password.len() > LONGEST {
-            return Err(format!("a password has {SHORTEST} characters to {LONGEST} bytes"));
+    pub fn hash(password: &str) -> Result<Self, String> {
+        if password.chars().count() < MIN_PASSWORD_CHARS || password.len() > MAX_PASSWORD_BYTES {
+            return Err(format!(
+                "a password must have at least {MIN_PASSWORD_CHARS} characters and at most {MAX_PASSWORD_BYTES} bytes"
+            ));
         }
-        Self::with(password, MEMORY_KIB, PASSES)
+        Self::hash_with(password, MEMORY_KIB, PASSES)
     }
 
-    fn with(password: &str, memory: u32, passes: u32) -> Result<Self, String> {
+    fn hash_with(password: &str, memory: u32, passes: u32) -> Result<Self, String> {
         let params = Params::new(memory, passes, LANES, Some(32)).map_err(|error| error.to_string())?;
         let argon = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
         let hash: PasswordHash =
@@ -84,12 +83,11 @@ impl Phc {
         Self::parse(&hash.to_string())
     }
 
-    /// The text that is kept.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Whether this is the password. The memory is the caller's, to be used again.
+    /// `memory` is a buffer that callers reuse.
     fn verify(&self, password: &str, memory: &mut Vec<Block>) -> bool {
         let Ok(hash) = PasswordHash::new(&self.text) else { return false };
         let (Some(salt), Some(expected)) = (&hash.salt, &hash.hash) else { return false };
@@ -110,69 +108,67 @@ impl Phc {
     }
 }
 
-/// Who computes hashes: as many at once as there are cores, and not many more wait.
+/// Verifies as many passwords at the same time as there are cores. Others wait, up to a limit.
 #[derive(Debug)]
 pub struct Verifier {
     running: Arc<Semaphore>,
-    /// The memory of those that do not run, kept: what is given back to the allocator by ever other threads it keeps for each.
-    idle: Arc<Mutex<Vec<Vec<Block>>>>,
+    /// Reused, because the allocator keeps freed buffers for each thread that ever verified a password.
+    idle_buffers: Arc<Mutex<Vec<Vec<Block>>>>,
     waiting: AtomicUsize,
-    /// Verified where there is no user of a name, so that this takes as long.
-    nobody: Phc,
+    /// Verified for unknown users, so that the response time doesn't reveal which names exist.
+    dummy_hash: Phc,
 }
 
-/// Too many want to sign in at once.
+/// Too many passwords are waiting to be verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Busy;
 
 impl Verifier {
-    /// How many wait at most.
-    const QUEUE: usize = 64;
+    const MAX_WAITING: usize = 64;
 
-    /// A verifier for these hashes.
+    /// The dummy hash is as expensive as the most expensive of these.
     pub fn new<'a>(known: impl Iterator<Item = &'a Phc>) -> Result<Self, String> {
         let (memory, passes) = known.fold((MEMORY_KIB, PASSES), |(memory, passes), phc| {
             (memory.max(phc.memory), passes.max(phc.passes))
         });
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let nobody = Phc::with(&super::secret::id(), memory, passes)?;
+        let dummy_hash = Phc::hash_with(&crate::secret::random_id(), memory, passes)?;
         Ok(Self {
             running: Arc::new(Semaphore::new(cores)),
-            idle: Arc::default(),
+            idle_buffers: Arc::default(),
             waiting: AtomicUsize::new(0),
-            nobody,
+            dummy_hash,
         })
     }
 
-    /// Whether this is the password; where there is no user, it takes as long and is not.
+    /// `phc` is none for an unknown user.
     pub async fn verify(&self, phc: Option<&Phc>, password: Zeroizing<String>) -> Result<bool, Busy> {
-        if self.waiting.fetch_add(1, Ordering::Relaxed) >= Self::QUEUE {
+        if self.waiting.fetch_add(1, Ordering::Relaxed) >= Self::MAX_WAITING {
             self.waiting.fetch_sub(1, Ordering::Relaxed);
             return Err(Busy);
         }
-        // Counts down again where the request is dropped in the middle of waiting.
-        let queued = Queued(&self.waiting);
+        // Also stops counting a request that is dropped while it waits.
+        let waiting = WaitingGuard(&self.waiting);
         let permit = self.running.clone().acquire_owned().await.map_err(|_| Busy)?;
-        drop(queued);
-        let known = phc.is_some();
-        let phc = phc.unwrap_or(&self.nobody).clone();
-        // The permit goes with the work: a request that is dropped does not make room for another while its hash is computed.
-        let idle = self.idle.clone();
+        drop(waiting);
+        let user_exists = phc.is_some();
+        let phc = phc.unwrap_or(&self.dummy_hash).clone();
+        // The task owns the permit, because it continues if the request is dropped.
+        let idle = self.idle_buffers.clone();
         let verified = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            let mut memory = idle.lock().unwrap_or_else(PoisonError::into_inner).pop().unwrap_or_default();
+            let mut memory = idle.lock().pop().unwrap_or_default();
             let verified = phc.verify(&password, &mut memory);
-            // There are never more than permits.
-            idle.lock().unwrap_or_else(PoisonError::into_inner).push(memory);
+            idle.lock().push(memory);
             verified
         });
-        Ok(verified.await.unwrap_or(false) && known)
+        Ok(verified.await.unwrap_or(false) && user_exists)
     }
 }
 
-struct Queued<'a>(&'a AtomicUsize);
+struct WaitingGuard<'a>(&'a AtomicUsize);
 
-impl Drop for Queued<'_> {
+impl Drop for WaitingGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -185,8 +181,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hash_is_read_and_verified() {
-        let phc = Phc::of("correct horse").unwrap();
+    fn hash_is_parsed_and_verified() {
+        let phc = Phc::hash("correct horse").unwrap();
         assert!(phc.as_str().starts_with("$argon2id$v=19$m=19456,t=2,p=1$"));
         let mut memory = Vec::new();
         assert!(phc.verify("correct horse", &mut memory) && !phc.verify("correct horsf", &mut memory));
@@ -197,12 +193,12 @@ mod tests {
         );
         assert_eq!(Phc::parse(phc.as_str()).unwrap(), phc);
         assert!(!format!("{phc:?}").contains("argon2id$"));
-        assert!(Phc::of("short").is_err());
+        assert!(Phc::hash("short").is_err());
     }
 
     #[test]
-    fn weak_hashes_and_plain_passwords_are_refused() {
-        let strong = Phc::of("correct horse").unwrap().text;
+    fn weak_hashes_and_plain_passwords_are_rejected() {
+        let strong = Phc::hash("correct horse").unwrap().text;
         for weak in [
             "hunter2".to_owned(),
             String::new(),
@@ -218,13 +214,13 @@ mod tests {
         ] {
             let error = Phc::parse(&weak).expect_err(&weak);
             assert!(error.contains("hash-password"), "{error}");
-            assert!(weak.is_empty() || !error.contains(&weak), "an error shows nothing of the text");
+            assert!(weak.is_empty() || !error.contains(&weak), "the error contains the text");
         }
     }
 
     #[tokio::test]
-    async fn a_name_that_is_nobody_s_is_verified_in_vain() {
-        let phc = Phc::of("correct horse").unwrap();
+    async fn unknown_user_is_verified_and_rejected() {
+        let phc = Phc::hash("correct horse").unwrap();
         let verifier = Verifier::new(std::iter::once(&phc)).unwrap();
         let verify =
             async |phc, password: &str| verifier.verify(phc, Zeroizing::new(password.to_owned())).await;
@@ -235,22 +231,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_more_than_so_many_wait() {
-        let phc = Phc::of("correct horse").unwrap();
+    async fn waiting_verifications_are_limited() {
+        let phc = Phc::hash("correct horse").unwrap();
         let verifier = Verifier::new(std::iter::once(&phc)).unwrap();
-        // Nobody's turn comes.
         let all = u32::try_from(verifier.running.available_permits()).unwrap();
-        let busy = verifier.running.clone().acquire_many_owned(all).await.unwrap();
+        let permits = verifier.running.clone().acquire_many_owned(all).await.unwrap();
         let verify = || Box::pin(verifier.verify(Some(&phc), Zeroizing::new("correct horse".to_owned())));
-        let mut waiting: Vec<_> = (0..Verifier::QUEUE).map(|_| verify()).collect();
-        for one in &mut waiting {
-            assert!(futures::poll!(one).is_pending());
+        let mut waiting: Vec<_> = (0..Verifier::MAX_WAITING).map(|_| verify()).collect();
+        for verification in &mut waiting {
+            assert!(futures::poll!(verification).is_pending());
         }
         assert_eq!(futures::poll!(verify()), std::task::Poll::Ready(Err(Busy)));
-        // Who goes away makes room.
+        // A dropped request makes room for another.
         waiting.pop();
         assert!(futures::poll!(verify()).is_pending());
-        drop((waiting, busy));
+        drop((waiting, permits));
         assert_eq!(verify().await, Ok(true));
         assert_eq!(verifier.waiting.load(Ordering::Relaxed), 0);
     }

@@ -1,108 +1,79 @@
-//! The rules of the configuration: what is allowed, denied and demanded at which paths.
+//! The `[[policy]]` rules of the configuration: what each role may do at which paths, and what actions there require.
 //!
-//! A denial wins over everything. Of the rules that allow, the most specific one (the longest literal part; then one that names
-//! the cluster; then the first) takes the place of the table of roles. Of the rules that demand something, the most specific one.
+//! Any rule that denies wins. Otherwise the most specific rule with `allow` decides instead of the default roles, and the most specific
+//! rule with `require` sets the requirements. The most specific rule has the longest literal path; then one that names the cluster wins,
+//! then the first.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use zooscope_protocol::{Role, ZnodePath};
+use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::{PathPattern, Role, ZnodePath, api};
 
-use super::deed::Deed;
-use super::pattern::{self, Pattern};
+use super::permission::Permission;
+use super::visibility::Visibility;
 
-/// All rules.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// The rules, in the order of the configuration.
+    /// In the order of the configuration.
     pub rules: Vec<Rule>,
-    /// What no viewer sees as data.
     pub masks: Vec<Mask>,
 }
 
-/// One rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// The clusters, by a pattern of their names.
+    /// A pattern for the names of the clusters.
     pub cluster: String,
-    /// The paths.
-    pub path: Pattern,
-    /// What each role may do there, if it says so: with it nothing else is allowed there but looking.
-    pub allow: Option<Vec<(Role, Deeds)>>,
-    /// What each role, and each below it, may not do there.
-    pub deny: Vec<(Role, Deeds)>,
-    /// What is demanded there.
-    pub require: Option<Demands>,
-    /// What the demands are about: all that writes, unless it says so.
-    pub about: Deeds,
+    pub path: PathPattern,
+    /// If set, other writes are not allowed.
+    pub allow: Option<Vec<(Role, BTreeSet<Permission>)>>,
+    /// A denial also applies to lower roles.
+    pub deny: Vec<(Role, BTreeSet<Permission>)>,
+    pub require: Option<Requirements>,
+    /// The permissions that `require` applies to. Default: all.
+    pub applies_to: BTreeSet<Permission>,
 }
 
-/// A set of deeds.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Deeds {
-    /// All.
-    Any,
-    /// These.
-    These(BTreeSet<Deed>),
-}
-
-/// What a person must give or have to be let.
+/// What an action needs in addition to its permission.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Demands {
-    /// A reason.
+pub struct Requirements {
     pub reason: bool,
-    /// A ticket that matches each of these patterns.
+    /// The ticket must match all of these patterns.
     pub tickets: BTreeSet<String>,
-    /// How many others must approve: none or one.
+    /// 0 or 1.
     pub approvals: u8,
-    /// What the plan asks to be typed.
-    pub typed: bool,
-    /// How long ago the person may have proved who they are, at most.
+    /// The operator types the name of the target.
+    pub typed_confirmation: bool,
+    /// The user must have authenticated within this time.
     pub step_up: Option<Duration>,
-    /// How often it may be done.
-    pub rates: BTreeSet<Rate>,
+    pub rates: BTreeSet<RateLimit>,
 }
 
-/// So many times in so much time by one person.
+/// How many actions a user may execute in a period.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Rate {
-    /// How often.
-    pub times: u32,
-    /// In how much time.
-    pub within: Duration,
-    /// The rule that says so.
+pub struct RateLimit {
+    pub max_actions: u32,
+    pub period: Duration,
+    /// The path of the rule, or `limits`.
     pub rule: String,
 }
 
-/// Paths whose data is not shown.
+/// Hides the data of znodes from roles below `min_role`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mask {
-    /// The clusters, by a pattern of their names.
+    /// A pattern for the names of the clusters.
     pub cluster: String,
-    /// The paths.
-    pub path: Pattern,
-    /// The role that sees it nevertheless.
-    pub unless: Role,
+    pub path: PathPattern,
+    pub min_role: Role,
 }
 
-impl Deeds {
-    /// Whether it is one of these.
-    pub fn contains(&self, deed: Deed) -> bool {
-        match self {
-            Self::Any => true,
-            Self::These(deeds) => deeds.contains(&deed),
-        }
-    }
-}
-
-impl Demands {
-    /// Both.
-    pub fn and(&mut self, other: &Self) {
+impl Requirements {
+    /// Adds the requirements of another path.
+    pub fn merge(&mut self, other: &Self) {
         self.reason |= other.reason;
         self.tickets.extend(other.tickets.iter().cloned());
         self.approvals = self.approvals.max(other.approvals);
-        self.typed |= other.typed;
+        self.typed_confirmation |= other.typed_confirmation;
         self.step_up = match (self.step_up, other.step_up) {
             (Some(one), Some(other)) => Some(one.min(other)),
             (one, other) => one.or(other),
@@ -111,108 +82,143 @@ impl Demands {
     }
 }
 
+impl From<Requirements> for api::Requirements {
+    fn from(requirements: Requirements) -> Self {
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        Self {
+            reason: requirements.reason,
+            tickets: requirements.tickets.into_iter().collect(),
+            approvals: requirements.approvals,
+            typed: requirements.typed_confirmation,
+            step_up_ms: requirements.step_up.map(millis),
+        }
+    }
+}
+
 impl Rule {
-    fn covers(&self, cluster: &str, path: &ZnodePath) -> bool {
-        pattern::name(&self.cluster, cluster) && self.path.matches(path)
+    fn matches(&self, cluster: &str, path: &ZnodePath) -> bool {
+        glob_matches(&self.cluster, cluster) && self.path.covers(path)
     }
 
-    fn specific(&self) -> (usize, bool) {
-        (self.path.literal(), !self.cluster.contains('*'))
+    fn specificity(&self) -> (usize, bool) {
+        (self.path.literal_length(), !self.cluster.contains('*'))
     }
 
-    fn denies(&self, role: Role, deed: Deed) -> bool {
-        self.deny.iter().any(|(denied, deeds)| role <= *denied && deeds.contains(deed))
+    fn denies(&self, role: Role, permission: Permission) -> bool {
+        self.deny.iter().any(|(denied, permissions)| role <= *denied && permissions.contains(&permission))
     }
 
-    fn allows(&self, role: Role, deed: Deed) -> Option<bool> {
+    /// `None` if the rule has no `allow`.
+    fn allows(&self, role: Role, permission: Permission) -> Option<bool> {
         let allow = self.allow.as_ref()?;
-        Some(allow.iter().any(|(allowed, deeds)| role >= *allowed && deeds.contains(deed)))
+        Some(allow.iter().any(|(allowed, permissions)| role >= *allowed && permissions.contains(&permission)))
     }
 }
 
 impl Policy {
-    /// Whether a role may do this at this path. Errors: the rule or the table that says no, for people.
-    pub fn verdict(
+    /// Returns the requirements, or why the role doesn't have the permission at this path.
+    pub fn check(
         &self,
         role: Role,
-        deed: Deed,
+        permission: Permission,
         cluster: &str,
         path: &ZnodePath,
-    ) -> Result<Demands, String> {
-        let mut rules: Vec<&Rule> = self.rules.iter().filter(|rule| rule.covers(cluster, path)).collect();
-        if let Some(why) = self.denial(role, deed, cluster, path) {
+    ) -> Result<Requirements, String> {
+        if let Some(why) = self.denial_reason(role, permission, cluster, path) {
             return Err(why);
         }
-        // The sort keeps the order of those that are equal.
-        rules.sort_by_key(|rule| Reverse(rule.specific()));
-        let by_rule = rules
-            .iter()
-            .filter(|_| deed.writes())
-            .find_map(|rule| rule.allows(role, deed).map(|allowed| (rule, allowed)));
-        match by_rule {
-            Some((rule, false)) => {
-                return Err(format!(
-                    "the rule for `{}` does not allow `{}` to the role {role}",
-                    rule.path,
-                    deed.name()
-                ));
-            }
-            None if role < deed.least() => {
-                return Err(format!(
-                    "`{}` takes the role {}, and yours is {role}",
-                    deed.name(),
-                    deed.least()
-                ));
-            }
-            Some((_, true)) | None => {}
-        }
-        let about = |rule: &&&Rule| deed.writes() && rule.about.contains(deed);
-        let demanding = rules.iter().filter(about).find_map(|rule| rule.require.as_ref());
-        Ok(demanding.cloned().unwrap_or_default())
-    }
-
-    /// The rule that denies this to a role at this path, in a sentence.
-    pub fn denial(&self, role: Role, deed: Deed, cluster: &str, path: &ZnodePath) -> Option<String> {
-        let rule = self.rules.iter().find(|rule| rule.covers(cluster, path) && rule.denies(role, deed))?;
-        Some(format!("the rule for `{}` denies `{}` to the role {role}", rule.path, deed.name()))
-    }
-
-    /// Whether a rule allows this to a role at some path of a cluster.
-    pub fn allows_somewhere(&self, role: Role, deed: Deed, cluster: &str) -> bool {
-        let allows = |rule: &Rule| rule.allows(role, deed) == Some(true);
-        self.rules.iter().any(|rule| pattern::name(&rule.cluster, cluster) && allows(rule))
-    }
-
-    /// Whether a role may see that this znode is there.
-    pub fn shows(&self, role: Role, cluster: &str, path: &ZnodePath) -> bool {
-        !self.rules.iter().any(|rule| rule.denies(role, Deed::View) && rule.covers(cluster, path))
-    }
-
-    /// Whether a role may see what is in this znode.
-    pub fn shows_data(&self, role: Role, cluster: &str, path: &ZnodePath) -> bool {
-        let masks = |mask: &Mask| {
-            role < mask.unless && pattern::name(&mask.cluster, cluster) && mask.path.matches(path)
+        let find = |filter: fn(&Rule, Permission) -> bool| {
+            let rule = self.most_specific(cluster, path, |rule| filter(rule, permission));
+            rule.filter(|_| permission.writes())
         };
-        self.shows(role, cluster, path)
-            && !self.masks.iter().any(masks)
-            && !self.rules.iter().any(|rule| rule.denies(role, Deed::SeeData) && rule.covers(cluster, path))
+        match find(|rule, _| rule.allow.is_some()) {
+            Some(rule) if rule.allows(role, permission) != Some(true) => {
+                let (path, name) = (&rule.path, permission.name());
+                return Err(format!("the rule for `{path}` does not allow `{name}` to the role {role}"));
+            }
+            None if role < permission.min_role() => {
+                return Err(permission.missing_role(role));
+            }
+            Some(_) | None => {}
+        }
+        let applicable =
+            find(|rule, permission| rule.require.is_some() && rule.applies_to.contains(&permission));
+        Ok(applicable.and_then(|rule| rule.require.clone()).unwrap_or_default())
     }
 
-    /// Whether some role sees a letter or its origin, and not the item that was set aside there. The origin names the item's path.
-    pub fn exposes(&self, cluster: &str, item: &ZnodePath, origin: &ZnodePath) -> bool {
-        let letter = origin.parent().unwrap_or_else(ZnodePath::root);
-        Role::ALL.into_iter().any(|role| {
-            let is_hidden = !self.shows(role, cluster, item);
-            let is_masked = !self.shows_data(role, cluster, item);
-            is_hidden && (self.shows(role, cluster, &letter) || self.shows_data(role, cluster, origin))
-                || is_masked && self.shows_data(role, cluster, &letter)
+    /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none.
+    pub fn allows_by_name(
+        &self,
+        role: Role,
+        permission: Permission,
+        cluster: &str,
+        path: &ZnodePath,
+    ) -> bool {
+        let rule = self.most_specific(cluster, path, |rule| rule.allow.is_some());
+        // Nobody can name `view` in `allow`.
+        rule.is_some_and(|rule| {
+            rule.allows(role, permission) == Some(true) && rule.allows(role, Permission::View) != Some(true)
         })
     }
 
-    /// Whether everything is shown to this role, so that nothing needs to be looked at twice.
-    pub fn shows_all(&self, role: Role) -> bool {
-        let hides = |rule: &Rule| rule.denies(role, Deed::View) || rule.denies(role, Deed::SeeData);
-        !self.rules.iter().any(hides) && !self.masks.iter().any(|mask| role < mask.unless)
+    /// Of equally specific rules, the first wins.
+    fn most_specific(
+        &self,
+        cluster: &str,
+        path: &ZnodePath,
+        filter: impl Fn(&Rule) -> bool,
+    ) -> Option<&Rule> {
+        let rules = self.rules.iter().rev().filter(|rule| rule.matches(cluster, path) && filter(rule));
+        rules.max_by_key(|rule| rule.specificity())
+    }
+
+    /// Names the rule that denies the permission, if there is one.
+    pub fn denial_reason(
+        &self,
+        role: Role,
+        permission: Permission,
+        cluster: &str,
+        path: &ZnodePath,
+    ) -> Option<String> {
+        let mut rules = self.rules.iter().filter(|rule| rule.matches(cluster, path));
+        let rule = rules.find(|rule| rule.denies(role, permission))?;
+        Some(format!("the rule for `{}` denies `{}` to the role {role}", rule.path, permission.name()))
+    }
+
+    /// Whether a rule allows this at some path of a cluster.
+    pub fn allows_anywhere(&self, role: Role, permission: Permission, cluster: &str) -> bool {
+        let allows = |rule: &Rule| rule.allows(role, permission) == Some(true);
+        self.rules.iter().any(|rule| glob_matches(&rule.cluster, cluster) && allows(rule))
+    }
+
+    pub fn visibility(&self, role: Role, cluster: &str) -> Visibility {
+        let is_here = |pattern: &str| glob_matches(pattern, cluster);
+        let denied = |permission| {
+            let rules = self.rules.iter().filter(move |rule| rule.denies(role, permission));
+            rules.filter(move |rule| is_here(&rule.cluster)).map(|rule| rule.path.clone())
+        };
+        let masks = self.masks.iter().filter(|mask| role < mask.min_role && is_here(&mask.cluster));
+        Visibility {
+            hidden: denied(Permission::View).collect(),
+            masked: masks.map(|mask| mask.path.clone()).chain(denied(Permission::ViewData)).collect(),
+        }
+    }
+
+    /// Whether a role that may not see an item could see it as a dead letter, or read its path from the `origin` znode of the dead letter.
+    pub fn exposes_dead_letter(&self, cluster: &str, item: &ZnodePath, origin: &ZnodePath) -> bool {
+        let dead_letter = origin.parent().unwrap_or_else(ZnodePath::root);
+        Role::ALL.into_iter().map(|role| self.visibility(role, cluster)).any(|visibility| {
+            let reveals_path = visibility.can_see(&dead_letter) || visibility.can_see_data(origin);
+            !visibility.can_see(item) && reveals_path
+                || !visibility.can_see_data(item) && visibility.can_see_data(&dead_letter)
+        })
+    }
+
+    /// Whether a role may see everything in all clusters.
+    pub fn is_unrestricted(&self, role: Role) -> bool {
+        let hides =
+            |rule: &Rule| rule.denies(role, Permission::View) || rule.denies(role, Permission::ViewData);
+        !self.rules.iter().any(hides) && !self.masks.iter().any(|mask| role < mask.min_role)
     }
 }
 
@@ -224,22 +230,22 @@ mod tests {
         crate::config::policy::tests::policy(toml)
     }
 
-    fn may(policy: &Policy, role: Role, deed: Deed, path: &str) -> bool {
-        policy.verdict(role, deed, "c", &ZnodePath::parse(path).unwrap()).is_ok()
+    fn allows(policy: &Policy, role: Role, permission: Permission, path: &str) -> bool {
+        policy.check(role, permission, "c", &ZnodePath::parse(path).unwrap()).is_ok()
     }
 
     #[test]
-    fn without_rules_the_table_of_roles_says() {
-        let none = Policy::default();
-        for deed in Deed::all() {
+    fn empty_policy_uses_default_roles() {
+        for permission in Permission::all() {
             for role in Role::ALL {
-                assert_eq!(may(&none, role, deed, "/a"), role >= deed.least(), "{role} {}", deed.name());
+                let allowed = allows(&Policy::default(), role, permission, "/a");
+                assert_eq!(allowed, role >= permission.min_role(), "{role} {permission:?}");
             }
         }
     }
 
     #[test]
-    fn a_denial_wins_then_the_most_specific_rule() {
+    fn denial_wins_over_most_specific_rule() {
         let policy = policy(
             "[[policy]]\npath = '/locks/**'\nallow = { operator = ['release'] }\n\
              [[policy]]\npath = '/locks/pay/**'\nallow = { admin = ['release'] }\n\
@@ -249,58 +255,59 @@ mod tests {
              [[policy]]\ncluster = 'other'\npath = '/only/**'\ndeny = { admin = ['*'] }",
         );
         use Role::{Admin, Operator, Viewer};
-        for (role, deed, path, allowed) in [
-            (Operator, Deed::Release, "/locks/a", true),
-            (Viewer, Deed::Release, "/locks/a", false),
-            (Operator, Deed::Revoke, "/locks/a", false),
-            (Operator, Deed::Release, "/locks/pay/x", false),
-            (Admin, Deed::Release, "/locks/pay/x", true),
-            (Admin, Deed::Delete, "/locks/pay/x", false),
-            (Operator, Deed::Delete, "/locks/scratch/x", true),
-            (Admin, Deed::Release, "/locks/scratch/frozen", false),
-            (Admin, Deed::View, "/locks/scratch/frozen", false),
-            (Operator, Deed::Requeue, "/q/1", false),
-            (Admin, Deed::Requeue, "/q/1", true),
-            (Operator, Deed::DeadLetter, "/q/1", true),
-            (Viewer, Deed::View, "/q/1", false),
-            (Operator, Deed::View, "/q/1", true),
-            (Admin, Deed::Delete, "/only/x", true),
-            (Viewer, Deed::View, "/locks/a", true),
+        for (role, permission, path, allowed) in [
+            (Operator, Permission::Release, "/locks/a", true),
+            (Viewer, Permission::Release, "/locks/a", false),
+            (Operator, Permission::Revoke, "/locks/a", false),
+            (Operator, Permission::Release, "/locks/pay/x", false),
+            (Admin, Permission::Release, "/locks/pay/x", true),
+            (Admin, Permission::Delete, "/locks/pay/x", false),
+            (Operator, Permission::Delete, "/locks/scratch/x", true),
+            (Admin, Permission::Release, "/locks/scratch/frozen", false),
+            (Admin, Permission::View, "/locks/scratch/frozen", false),
+            (Operator, Permission::Requeue, "/q/1", false),
+            (Admin, Permission::Requeue, "/q/1", true),
+            (Operator, Permission::DeadLetter, "/q/1", true),
+            (Viewer, Permission::View, "/q/1", false),
+            (Operator, Permission::View, "/q/1", true),
+            (Admin, Permission::Delete, "/only/x", true),
+            (Viewer, Permission::View, "/locks/a", true),
         ] {
-            assert_eq!(may(&policy, role, deed, path), allowed, "{role} {} {path}", deed.name());
+            assert_eq!(allows(&policy, role, permission, path), allowed, "{role} {permission:?} {path}");
         }
     }
 
     #[test]
-    fn of_rules_for_the_same_paths_one_that_names_the_cluster_counts_and_then_the_first() {
+    fn rule_naming_the_cluster_wins_a_tie() {
         let policy = policy(
             "[[policy]]\npath = '/a/**'\nallow = { operator = ['release'] }\n\
              [[policy]]\npath = '/a/**'\nallow = { admin = ['*'] }\n\
              [[policy]]\ncluster = 'c'\npath = '/a/**'\nallow = { admin = ['requeue'] }",
         );
         let path = ZnodePath::parse("/a/b").unwrap();
-        let least = |cluster: &str| {
-            Role::ALL
-                .into_iter()
-                .filter(|role| policy.verdict(*role, Deed::Release, cluster, &path).is_ok())
-                .min()
+        let min_role = |cluster: &str| {
+            let allowed = |role: &Role| policy.check(*role, Permission::Release, cluster, &path).is_ok();
+            Role::ALL.into_iter().filter(allowed).min()
         };
-        assert_eq!(least("c"), None, "the last, which is about this cluster alone");
-        assert_eq!(least("d"), Some(Role::Operator), "the first of those that are about all");
+        assert_eq!(min_role("c"), None, "the last rule, which names the cluster");
+        assert_eq!(min_role("d"), Some(Role::Operator), "the first rule for all clusters");
     }
 
     #[test]
-    fn demands_are_those_of_the_most_specific_rule_that_is_about_the_deed() {
+    fn most_specific_applicable_rule_sets_requirements() {
         let policy = policy(
             "[[policy]]\npath = '/a/**'\nrequire = { ticket = 'INC-*' }\n\
              [[policy]]\npath = '/a/b/**'\nactions = ['delete']\nrequire = { reason = true }",
         );
-        let at = |deed, path: &str| {
-            policy.verdict(Role::Admin, deed, "c", &ZnodePath::parse(path).unwrap()).unwrap()
+        let at = |permission, path: &str| {
+            policy.check(Role::Admin, permission, "c", &ZnodePath::parse(path).unwrap()).unwrap()
         };
-        assert!(at(Deed::Release, "/a/b/c").tickets.contains("INC-*"));
-        assert_eq!(at(Deed::Delete, "/a/b/c"), Demands { reason: true, ..Demands::default() });
-        assert_eq!(at(Deed::Release, "/b"), Demands::default());
-        assert_eq!(at(Deed::View, "/a/b"), Demands::default());
+        assert!(at(Permission::Release, "/a/b/c").tickets.contains("INC-*"));
+        assert_eq!(
+            at(Permission::Delete, "/a/b/c"),
+            Requirements { reason: true, ..Requirements::default() }
+        );
+        assert_eq!(at(Permission::Release, "/b"), Requirements::default());
+        assert_eq!(at(Permission::View, "/a/b"), Requirements::default());
     }
 }

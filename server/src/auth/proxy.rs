@@ -1,73 +1,59 @@
-//! What a trusted reverse proxy says of who asks. Whatever looks as if it had passed by the proxy is refused.
+//! Authentication by a trusted reverse proxy. Requests that may have bypassed it are refused.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::Instant;
 
 use axum::http::HeaderMap;
-use zooscope_protocol::access::Mode;
+use zooscope_protocol::auth::AuthMode;
 use zooscope_protocol::{Refusal, RefusalCode};
 
-use super::gate::only;
-use super::principal::Principal;
-use crate::config::auth::{Proxy, within};
+use super::Principal;
+use super::authenticator::single_header;
+use super::settings::{Proxy, contains_address};
 
-/// The longest name of a user, in bytes.
-const LONGEST: usize = 200;
+const MAX_USER_BYTES: usize = 200;
 
-/// Who asks, as the proxy says. Errors: the request did not come from it, or is not as it would have written it.
-pub(super) fn identify(
+pub(super) fn authenticate(
     config: &Proxy,
     headers: &HeaderMap,
     peer: IpAddr,
     address: IpAddr,
-) -> Result<Option<Principal>, Refusal> {
+) -> Result<Principal, Refusal> {
     let own = [Some(&config.user_header), config.groups_header.as_ref(), Some(&config.secret_header)];
-    let own: Vec<&String> = own.into_iter().flatten().collect();
+    let mut own = own.into_iter().flatten();
     let refused = |detail: &str| Err(Refusal::new(RefusalCode::NotSignedIn, detail));
-    if !within(&config.from, peer) {
-        return refused("this console is reached through its proxy only");
+    if !contains_address(&config.from, peer) {
+        return refused("this console can only be reached through its proxy");
     }
-    // Some servers take `X_User` and `X-User` for the same: one that the proxy did not strip would speak for somebody else.
-    let twin = |name: &str| own.iter().any(|own| name != own.as_str() && name.replace('_', "-") == **own);
-    if headers.keys().any(|name| twin(name.as_str())) {
-        return refused("the request has a header that is almost the proxy's; let the proxy remove it");
+    // Some proxies treat `X_User` and `X-User` as the same header, but only remove one of them from client requests.
+    if own
+        .any(|own| headers.keys().any(|name| name != own.as_str() && name.as_str().replace('_', "-") == *own))
+    {
+        return refused("the request has a header that resembles the proxy's; make the proxy remove it");
     }
-    let read = |name: &String| {
-        name.parse::<axum::http::HeaderName>().ok().and_then(|name| only(headers, &name)).map(str::trim)
-    };
-    if !read(&config.secret_header).is_some_and(|secret| config.secret.is(secret)) {
-        return refused("the request does not bear the proxy's secret");
+    let read = |name: &String| single_header(headers, name).map(str::trim);
+    if !read(&config.secret_header).is_some_and(|secret| config.secret.matches(secret)) {
+        return refused("the request lacks the proxy's secret");
     }
     let Some(user) = read(&config.user_header).filter(|user| !user.is_empty()) else {
-        return refused("the proxy does not say, or says twice, who asks");
+        return refused("the proxy must name exactly one user");
     };
-    if user.len() > LONGEST || user.contains(',') || user.chars().any(char::is_control) {
-        return refused("the name of who asks is not one name");
+    if user.len() > MAX_USER_BYTES || user.contains(',') || user.chars().any(char::is_control) {
+        return refused("the proxy sent an invalid user name");
     }
     let groups: BTreeSet<String> = match &config.groups_header {
         Some(name) if headers.contains_key(name.as_str()) => {
-            let Some(line) = read(name) else { return refused("the proxy names the groups twice") };
+            let Some(line) = read(name) else { return refused("the proxy sent two headers with groups") };
             line.split(',').map(|group| group.trim().to_owned()).filter(|group| !group.is_empty()).collect()
         }
         _ => BTreeSet::new(),
     };
-    let Some((role, approver)) = config.roles.of(user, &groups) else {
+    let Some((role, approver)) = config.roles.highest_role(user, &groups) else {
         let detail = "you have no role here; see `auth.proxy.roles` in the configuration";
         return Err(Refusal::new(RefusalCode::Forbidden, detail));
     };
-    Ok(Some(Principal {
-        subject: format!("proxy:{user}"),
-        name: user.to_owned(),
-        role,
-        address,
-        mode: Mode::Proxy,
-        approver,
-        proved: None,
-        known: Instant::now(),
-        session: None,
-        token: None,
-    }))
+    let principal = Principal::new(AuthMode::Proxy, format!("proxy:{user}"), user, role, address);
+    Ok(Principal { approver, ..principal })
 }
 
 #[cfg(test)]
@@ -94,11 +80,11 @@ pub(super) mod tests {
         check(&toml).unwrap().proxy.unwrap()
     }
 
-    /// Who connects, with which headers, and as what they are let in.
+    /// The peer, its headers, and the role that it gets.
     type Case<'a> = (&'a str, &'a [(&'a str, &'a str)], Option<Role>);
 
     #[test]
-    fn only_the_proxy_is_believed_and_only_where_it_is_clear() {
+    fn ambiguous_or_foreign_proxy_headers_are_rejected() {
         let config = config();
         let secret = ("x-proxy-secret", "0123456789abcdef");
         let (ann, bob, zk) =
@@ -138,7 +124,7 @@ pub(super) mod tests {
                 headers.append(name.parse::<HeaderName>().unwrap(), value.parse().unwrap());
             }
             let peer: IpAddr = peer.parse().unwrap();
-            let found = identify(&config, &headers, peer, peer).ok().flatten().map(|who| who.role);
+            let found = authenticate(&config, &headers, peer, peer).ok().map(|principal| principal.role);
             assert_eq!(found, *role, "{peer} {pairs:?}");
         }
     }

@@ -1,42 +1,40 @@
-//! How often a wrong password may be tried: by account and address, by account, by address, and by all together.
+//! Slows down password guessing. Failed logins are counted per account and address, per account, per address, and in total.
 //!
-//! The strict limit is by account and address, so that a stranger who knows a name cannot lock its owner out. The limit by account
-//! slows an attack from many addresses; it does not apply at addresses where the account signed in before.
+//! The limit per account and address is strict. The others are loose, so that an attacker cannot lock a user out. The limit per account
+//! doesn't apply to addresses from which the account signed in before.
 //!
-//! The tables have a fixed size and nothing is ever evicted from them, so that nobody can make the console forget their failures
-//! by trying a hundred thousand other names. A known account has a place of its own; all other names share the places of a table,
-//! by a hash that nobody outside knows. Whether a name is known makes no difference to what is answered.
+//! The tables have a fixed size, and nothing is evicted: trying many names doesn't reset a counter. Each account has its own counter.
+//! Unknown names share counters by a keyed hash, and behave exactly like accounts.
 //!
-//! What was tried is kept in the data folder, at most once a second, so that a crash does not give an attacker new tries.
+//! The counters are saved at most once a second, so that a crash doesn't reset them.
 
 use std::collections::HashMap;
-use std::io::Write as _;
 use std::net::IpAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::secret::{hash, id};
+use super::settings::client_network;
 use crate::clock;
+use crate::secret::{random_id, sha256};
+use crate::storage::write_atomic_unsynced;
+use crate::telemetry::error_chain;
 
-/// What was tried in vain.
 #[derive(Debug)]
-pub(super) struct Throttle {
+pub(super) struct LoginThrottle {
     key: String,
-    tried: Mutex<Tried>,
-    /// Where it is kept, and whether what is there is old.
+    failures: Mutex<FailureTables>,
     file: PathBuf,
-    due: AtomicBool,
+    unsaved: AtomicBool,
 }
 
-/// What is kept: how often, and when last, in milliseconds since 1970. Of the tables the places that are not empty.
+/// The content of the file. Each entry has a name or an index, the number of failures, and the time of the last one in ms since 1970.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Kept {
+struct SavedFailures {
     key: String,
     accounts: Vec<(String, u32, i64)>,
     others: Vec<(usize, u32, i64)>,
@@ -49,18 +47,18 @@ struct Kept {
 }
 
 #[derive(Debug)]
-struct Tried {
+struct FailureTables {
     accounts: HashMap<String, Failures>,
+    /// For unknown names.
     others: Vec<Failures>,
-    /// By account and address.
+    /// For each account and address.
     pairs: Vec<Failures>,
     addresses: Vec<Failures>,
     all: Failures,
-    /// The last addresses, as hashes, from which each account signed in.
+    /// The hashes of the last addresses from which each account signed in.
     signed_in: HashMap<String, Vec<u64>>,
 }
 
-/// What failures are counted by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Level {
     AccountAndAddress,
@@ -70,16 +68,15 @@ enum Level {
 }
 
 impl Level {
-    /// How many failures are free, and the longest wait. Each failure beyond the free ones doubles the wait, from five seconds on.
-    /// Where a stranger's failures count against others, more are free and the wait is short.
+    /// The number of failures without a wait, and the maximum wait. The first wait takes five seconds, each further failure doubles it.
     fn limit(self) -> (u32, Duration) {
-        let (free, longest) = match self {
+        let (free_failures, max_wait) = match self {
             Self::AccountAndAddress => (5, 900),
             Self::Account => (50, 60),
             Self::Address => (50, 15),
             Self::All => (500, 2),
         };
-        (free, Duration::from_secs(longest))
+        (free_failures, Duration::from_secs(max_wait))
     }
 }
 
@@ -87,223 +84,201 @@ impl Level {
 struct Failures {
     count: u32,
     last: Option<Instant>,
-    /// The failure before the last one.
-    before: Option<Instant>,
+    previous: Option<Instant>,
 }
 
-impl Throttle {
-    const PLACES: usize = 16_384;
-    /// How many addresses are remembered where an account signed in.
-    const MAX_SIGNED_IN: usize = 8;
-    /// After so long without a failure they are forgotten.
-    const FORGOTTEN: Duration = Duration::from_secs(1_800);
+impl LoginThrottle {
+    const TABLE_SIZE: usize = 16_384;
+    const MAX_KNOWN_ADDRESSES: usize = 8;
+    /// Failures expire if none follows within this time.
+    const FORGET_AFTER: Duration = Duration::from_secs(1_800);
 
     const FILE: &str = "throttle.json";
-    /// The longest file that is read: three times what full tables take.
-    const LONGEST_FILE: u64 = 6 * 1024 * 1024;
+    /// Three times the size of a file with full tables.
+    const MAX_FILE_BYTES: u64 = 6 * 1024 * 1024;
 
-    /// A throttle that knows these accounts, and what was tried before a restart.
+    /// Loads the saved failures from the data folder.
     pub(super) fn open<'a>(accounts: impl Iterator<Item = &'a String>, folder: &Path) -> Self {
         let file = folder.join(Self::FILE);
-        let kept = kept(&file);
-        let places = |kept: &[(usize, u32, i64)]| {
-            let mut places = vec![Failures::default(); Self::PLACES];
-            for (at, count, last) in kept {
-                if let Some(place) = places.get_mut(*at) {
-                    *place = Failures::kept(*count, *last);
+        let saved = load(&file);
+        let table = |saved: &[(usize, u32, i64)]| {
+            let mut table = vec![Failures::default(); Self::TABLE_SIZE];
+            for (index, count, last) in saved {
+                if let Some(failures) = table.get_mut(*index) {
+                    *failures = Failures::from_saved(*count, *last);
                 }
             }
-            places
+            table
         };
-        let mut tried = Tried {
+        let mut failures = FailureTables {
             accounts: HashMap::new(),
-            others: places(&kept.others),
-            pairs: places(&kept.pairs),
-            addresses: places(&kept.addresses),
-            all: Failures::kept(kept.all.0, kept.all.1),
-            signed_in: kept.signed_in,
+            others: table(&saved.others),
+            pairs: table(&saved.pairs),
+            addresses: table(&saved.addresses),
+            all: Failures::from_saved(saved.all.0, saved.all.1),
+            signed_in: saved.signed_in,
         };
         for name in accounts {
-            let before = kept.accounts.iter().find(|(known, ..)| known == name);
-            let failures = before.map(|(_, count, last)| Failures::kept(*count, *last)).unwrap_or_default();
-            tried.accounts.insert(name.clone(), failures);
+            let account = saved.accounts.iter().find(|(account, ..)| account == name);
+            let account = account.map(|(_, count, last)| Failures::from_saved(*count, *last));
+            failures.accounts.insert(name.clone(), account.unwrap_or_default());
         }
-        let key = if kept.key.is_empty() { id() } else { kept.key };
-        Self { key, tried: Mutex::new(tried), file, due: AtomicBool::new(false) }
+        let key = if saved.key.is_empty() { random_id() } else { saved.key };
+        Self { key, failures: Mutex::new(failures), file, unsaved: AtomicBool::new(false) }
     }
 
-    /// Gives these accounts places of their own. Those that are gone keep theirs.
-    pub(super) fn know<'a>(&self, accounts: impl Iterator<Item = &'a String>) {
-        let mut tried = self.lock();
+    /// Removed accounts keep their counters.
+    pub(super) fn add_accounts<'a>(&self, accounts: impl Iterator<Item = &'a String>) {
+        let mut failures = self.failures.lock();
         for name in accounts {
-            tried.accounts.entry(name.clone()).or_default();
+            failures.accounts.entry(name.clone()).or_default();
         }
     }
 
-    /// Whether something was tried since it was kept.
-    pub(super) fn is_due(&self) -> bool {
-        self.due.load(Ordering::Relaxed)
+    pub(super) fn has_unsaved(&self) -> bool {
+        self.unsaved.load(Ordering::Relaxed)
     }
 
-    /// Keeps what was tried. It writes to the disk. What fails is said in the log and tried again after the next failure.
+    /// Writes the file. An error is logged, and the next failed login leads to another attempt.
     pub(super) fn save(&self) {
-        self.due.store(false, Ordering::Relaxed);
-        let kept = {
-            let tried = self.lock();
-            let accounts = tried.accounts.iter().filter_map(|(name, failures)| {
-                failures.worth().map(|(count, last)| (name.clone(), count, last))
+        self.unsaved.store(false, Ordering::Relaxed);
+        let saved = {
+            let failures = self.failures.lock();
+            let accounts = failures.accounts.iter().filter_map(|(name, failures)| {
+                failures.to_saved().map(|(count, last)| (name.clone(), count, last))
             });
-            let places = |places: &[Failures]| {
-                let used = places.iter().enumerate();
-                used.filter_map(|(at, failures)| failures.worth().map(|(count, last)| (at, count, last)))
-                    .collect()
+            let entries = |table: &[Failures]| {
+                let entries = table.iter().enumerate();
+                let entry = |(index, failures): (usize, &Failures)| {
+                    failures.to_saved().map(|(count, last)| (index, count, last))
+                };
+                entries.filter_map(entry).collect()
             };
-            Kept {
+            SavedFailures {
                 key: self.key.clone(),
                 accounts: accounts.collect(),
-                others: places(&tried.others),
-                pairs: places(&tried.pairs),
-                addresses: places(&tried.addresses),
-                all: tried.all.worth().unwrap_or_default(),
-                signed_in: tried.signed_in.clone(),
+                others: entries(&failures.others),
+                pairs: entries(&failures.pairs),
+                addresses: entries(&failures.addresses),
+                all: failures.all.to_saved().unwrap_or_default(),
+                signed_in: failures.signed_in.clone(),
             }
         };
-        if let Err(error) = write(&self.file, &kept) {
-            tracing::warn!(%error, "what wrong passwords were tried is not kept over a restart");
+        // Numbers and texts are always valid JSON.
+        let text = serde_json::to_vec(&saved).unwrap_or_default();
+        if let Err(error) = write_atomic_unsynced(&self.file, &text) {
+            tracing::warn!(error = %error_chain(&error), "cannot save failed logins; a restart resets the login throttle");
         }
     }
 
-    /// Whether this may be tried now. Errors: after how long.
-    pub(super) fn admit(&self, name: &str, address: IpAddr) -> Result<(), Duration> {
-        let mut longest = Duration::ZERO;
-        self.each(name, address, |level, failures| longest = longest.max(failures.wait(level)));
-        if longest.is_zero() { Ok(()) } else { Err(longest) }
+    /// Fails with the remaining wait.
+    pub(super) fn check(&self, name: &str, address: IpAddr) -> Result<(), Duration> {
+        let mut wait = Duration::ZERO;
+        self.for_each_level(name, address, |level, failures| wait = wait.max(failures.remaining_wait(level)));
+        if wait.is_zero() { Ok(()) } else { Err(wait) }
     }
 
-    /// Counts a failure.
-    pub(super) fn failed(&self, name: &str, address: IpAddr) {
-        self.each(name, address, |_, failures| {
-            let Failures { count, last, .. } = failures.fresh();
-            *failures = Failures { count: count.saturating_add(1), last: Some(Instant::now()), before: last };
+    pub(super) fn record_failure(&self, name: &str, address: IpAddr) {
+        self.for_each_level(name, address, |_, failures| {
+            let Failures { count, last, .. } = failures.unless_expired();
+            *failures =
+                Failures { count: count.saturating_add(1), last: Some(Instant::now()), previous: last };
         });
-        self.due.store(true, Ordering::Relaxed);
+        self.unsaved.store(true, Ordering::Relaxed);
     }
 
-    /// Takes back the failure that was counted before the password was known to be right. The account's other failures at this
-    /// address are forgotten; elsewhere they may be an attacker's.
-    pub(super) fn passed(&self, name: &str, address: IpAddr) {
-        self.each(name, address, |level, failures| match level {
+    /// Undoes the failure that was recorded before the password was verified, and forgets the account's other failures at this address.
+    /// Those at other addresses may be an attacker's.
+    pub(super) fn record_success(&self, name: &str, address: IpAddr) {
+        self.for_each_level(name, address, |level, failures| match level {
             Level::AccountAndAddress => *failures = Failures::default(),
-            Level::Account | Level::Address | Level::All => failures.take_back(),
+            Level::Account | Level::Address | Level::All => failures.undo_last(),
         });
-        let network = self.hash("address", &network(address));
-        let mut tried = self.lock();
-        let signed_in = tried.signed_in.entry(name.to_owned()).or_default();
+        let network = self.keyed_hash("address", &client_network(address).to_string());
+        let mut failures = self.failures.lock();
+        let signed_in = failures.signed_in.entry(name.to_owned()).or_default();
         signed_in.retain(|known| *known != network);
         signed_in.insert(0, network);
-        signed_in.truncate(Self::MAX_SIGNED_IN);
-        drop(tried);
-        self.due.store(true, Ordering::Relaxed);
+        signed_in.truncate(Self::MAX_KNOWN_ADDRESSES);
+        drop(failures);
+        self.unsaved.store(true, Ordering::Relaxed);
     }
 
-    /// Takes back a failure that was counted although the password was not checked.
-    pub(super) fn unchecked(&self, name: &str, address: IpAddr) {
-        self.each(name, address, |_, failures| failures.take_back());
+    /// Undoes a recorded failure whose password was not verified.
+    pub(super) fn undo_failure(&self, name: &str, address: IpAddr) {
+        self.for_each_level(name, address, |_, failures| failures.undo_last());
     }
 
-    fn each(&self, name: &str, address: IpAddr, mut work: impl FnMut(Level, &mut Failures)) {
-        let place = |hash: u64| usize::try_from(hash % Self::PLACES as u64).unwrap_or_default();
-        let network = network(address);
-        let (other, from) = (self.hash("name", name), self.hash("address", &network));
-        let pair = self.hash("pair", &format!("{network}/{name}"));
-        let mut tried = self.lock();
-        let tried = &mut *tried;
-        work(Level::AccountAndAddress, &mut tried.pairs[place(pair)]);
-        if !tried.signed_in.get(name).is_some_and(|known| known.contains(&from)) {
-            let account = tried.accounts.get_mut(name);
-            work(Level::Account, account.unwrap_or(&mut tried.others[place(other)]));
-            work(Level::All, &mut tried.all);
+    fn for_each_level(&self, name: &str, address: IpAddr, mut update: impl FnMut(Level, &mut Failures)) {
+        let index = |hash: u64| usize::try_from(hash % Self::TABLE_SIZE as u64).unwrap_or_default();
+        let network = client_network(address).to_string();
+        let (name_hash, address_hash) = (self.keyed_hash("name", name), self.keyed_hash("address", &network));
+        let pair_hash = self.keyed_hash("pair", &format!("{network}/{name}"));
+        let mut tables = self.failures.lock();
+        let tables = &mut *tables;
+        update(Level::AccountAndAddress, &mut tables.pairs[index(pair_hash)]);
+        if !tables.signed_in.get(name).is_some_and(|known| known.contains(&address_hash)) {
+            let account = tables.accounts.get_mut(name);
+            update(Level::Account, account.unwrap_or(&mut tables.others[index(name_hash)]));
+            update(Level::All, &mut tables.all);
         }
-        work(Level::Address, &mut tried.addresses[place(from)]);
+        update(Level::Address, &mut tables.addresses[index(address_hash)]);
     }
 
-    /// A hash that nobody outside can compute.
-    fn hash(&self, kind: &str, text: &str) -> u64 {
-        let hash = hash(format!("{}/{kind}/{text}", self.key).as_bytes());
+    /// The key keeps attackers from finding names that share a counter.
+    fn keyed_hash(&self, kind: &str, text: &str) -> u64 {
+        let hash = sha256(format!("{}/{kind}/{text}", self.key).as_bytes());
         hash.iter().take(8).fold(0, |number, byte| number << 8 | u64::from(*byte))
     }
-
-    fn lock(&self) -> MutexGuard<'_, Tried> {
-        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-/// Groups IPv6 addresses by /64, because one client usually has a whole /64.
-fn network(address: IpAddr) -> String {
-    match address.to_canonical() {
-        IpAddr::V4(address) => address.to_string(),
-        IpAddr::V6(address) => address.segments()[..4].iter().map(|part| format!("{part:x}:")).collect(),
-    }
-}
-
-/// Reads what was kept; nothing where there is nothing to be understood.
-fn kept(file: &Path) -> Kept {
+/// An unreadable file counts as empty.
+fn load(file: &Path) -> SavedFailures {
     let text = match std::fs::metadata(file) {
-        Ok(about) if about.len() <= Throttle::LONGEST_FILE => std::fs::read(file).unwrap_or_default(),
-        _ => return Kept::default(),
+        Ok(metadata) if metadata.len() <= LoginThrottle::MAX_FILE_BYTES => {
+            std::fs::read(file).unwrap_or_default()
+        }
+        _ => return SavedFailures::default(),
     };
     serde_json::from_slice(&text).unwrap_or_else(|error| {
-        tracing::warn!(%error, file = %file.display(), "what wrong passwords were tried before is not known");
-        Kept::default()
+        tracing::warn!(%error, file = %file.display(), "cannot read the saved failed logins");
+        SavedFailures::default()
     })
 }
 
-/// Writes it beside and puts it in the place of what is there, so that it is whole whenever a crash comes.
-fn write(file: &Path, kept: &Kept) -> std::io::Result<()> {
-    let beside = file.with_extension("new");
-    let text = serde_json::to_vec(kept)?;
-    let mut open = std::fs::OpenOptions::new();
-    let mut new = open.write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
-    new.write_all(&text)?;
-    std::fs::rename(&beside, file)
-}
-
 impl Failures {
-    /// What was kept of it. A time to come, where the clock was set back, is now.
-    fn kept(count: u32, last: i64) -> Self {
+    /// A time in the future counts as now, because the clock may have been set back.
+    fn from_saved(count: u32, last: i64) -> Self {
         let ago = Duration::from_millis(u64::try_from(clock::now().0 - last).unwrap_or_default());
         let last = Instant::now().checked_sub(ago).unwrap_or_else(Instant::now);
-        Self { count, last: Some(last), before: None }.fresh()
+        Self { count, last: Some(last), previous: None }.unless_expired()
     }
 
-    /// Removes the last failure and the wait that began with it.
-    fn take_back(&mut self) {
+    fn undo_last(&mut self) {
         self.count = self.count.saturating_sub(1);
-        self.last = self.before;
+        self.last = self.previous;
     }
 
-    /// What is worth keeping of it.
-    fn worth(self) -> Option<(u32, i64)> {
-        let fresh = self.fresh();
-        let ago = fresh.last?.elapsed();
-        (fresh.count > 0)
-            .then(|| (fresh.count, clock::now().0 - i64::try_from(ago.as_millis()).unwrap_or_default()))
+    fn to_saved(self) -> Option<(u32, i64)> {
+        let Self { count, last, .. } = self.unless_expired();
+        let age = i64::try_from(last?.elapsed().as_millis()).unwrap_or_default();
+        (count > 0).then(|| (count, clock::now().0 - age))
     }
 
-    fn fresh(self) -> Self {
-        if self.last.is_some_and(|last| last.elapsed() < Throttle::FORGOTTEN) {
+    fn unless_expired(self) -> Self {
+        if self.last.is_some_and(|last| last.elapsed() < LoginThrottle::FORGET_AFTER) {
             self
         } else {
             Self::default()
         }
     }
 
-    fn wait(self, level: Level) -> Duration {
-        let (free, longest) = level.limit();
-        let fresh = self.fresh();
-        let Some(over) = fresh.count.checked_sub(free) else { return Duration::ZERO };
-        let pause = Duration::from_secs(5 << over.min(8)).min(longest);
-        pause.saturating_sub(fresh.last.map_or(Duration::MAX, |last| last.elapsed()))
+    fn remaining_wait(self, level: Level) -> Duration {
+        let (free_failures, max_wait) = level.limit();
+        let Self { count, last, .. } = self.unless_expired();
+        let Some(doublings) = count.checked_sub(free_failures) else { return Duration::ZERO };
+        let wait = Duration::from_secs(5 << doublings.min(8)).min(max_wait);
+        wait.saturating_sub(last.map_or(Duration::MAX, |last| last.elapsed()))
     }
 }
 
@@ -316,109 +291,109 @@ mod tests {
     }
 
     #[test]
-    fn a_hundred_thousand_other_names_do_not_reset_the_victim_s_failures() {
+    fn other_names_do_not_evict_failures() {
         let folder = tempfile::tempdir().unwrap();
-        let throttle = Throttle::open(["ann".to_owned()].iter(), folder.path());
+        let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         for _ in 0..8 {
-            throttle.failed("ann", address(1));
+            throttle.record_failure("ann", address(1));
         }
-        let before = throttle.admit("ann", address(1)).unwrap_err();
+        let before = throttle.check("ann", address(1)).unwrap_err();
         for name in 0..100_000 {
-            throttle.failed(&format!("name{name}"), address((name % 200) as u8));
+            throttle.record_failure(&format!("name{name}"), address((name % 200) as u8));
         }
-        let after = throttle.admit("ann", address(1)).unwrap_err();
+        let after = throttle.check("ann", address(1)).unwrap_err();
         assert!(after + Duration::from_secs(60) > before);
-        // Nor does the file grow without an end, or forget it.
+        // The file has a limited size and contains the failures, too.
         throttle.save();
-        let file = folder.path().join(Throttle::FILE);
-        assert!(std::fs::metadata(&file).unwrap().len() < Throttle::LONGEST_FILE / 3);
-        let again = Throttle::open(["ann".to_owned()].iter(), folder.path());
-        assert!(again.admit("ann", address(1)).unwrap_err() + Duration::from_secs(60) > before);
+        let file = folder.path().join(LoginThrottle::FILE);
+        assert!(std::fs::metadata(&file).unwrap().len() < LoginThrottle::MAX_FILE_BYTES / 3);
+        let again = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
+        assert!(again.check("ann", address(1)).unwrap_err() + Duration::from_secs(60) > before);
     }
 
     #[test]
-    fn a_restart_forgets_nothing() {
+    fn failures_survive_restart() {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = tempfile::tempdir().unwrap();
-        let open = || Throttle::open(["ann".to_owned(), "bob".to_owned()].iter(), folder.path());
+        let open = || LoginThrottle::open(["ann".to_owned(), "bob".to_owned()].iter(), folder.path());
         let throttle = open();
-        assert!(!throttle.is_due());
+        assert!(!throttle.has_unsaved());
         for _ in 0..8 {
-            throttle.failed("ann", address(1));
-            throttle.failed("nobody", address(1));
+            throttle.record_failure("ann", address(1));
+            throttle.record_failure("nobody", address(1));
         }
-        assert!(throttle.is_due());
+        assert!(throttle.has_unsaved());
         throttle.save();
-        assert!(!throttle.is_due());
+        assert!(!throttle.has_unsaved());
         let again = open();
         for name in ["ann", "nobody"] {
             let (before, after) =
-                [&throttle, &again].map(|one| one.admit(name, address(1)).unwrap_err()).into();
+                [&throttle, &again].map(|throttle| throttle.check(name, address(1)).unwrap_err()).into();
             assert!(before.abs_diff(after) < Duration::from_secs(1), "{name}: {before:?} {after:?}");
         }
-        assert_eq!(again.admit("bob", address(1)), Ok(()));
-        let mode = std::fs::metadata(folder.path().join(Throttle::FILE)).unwrap().permissions().mode();
+        assert_eq!(again.check("bob", address(1)), Ok(()));
+        let mode = std::fs::metadata(folder.path().join(LoginThrottle::FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        std::fs::write(folder.path().join(Throttle::FILE), "{").unwrap();
-        assert_eq!(open().admit("ann", address(1)), Ok(()), "what cannot be read is nothing");
+        std::fs::write(folder.path().join(LoginThrottle::FILE), "{").unwrap();
+        assert_eq!(open().check("ann", address(1)), Ok(()), "an unreadable file counts as empty");
     }
 
     #[test]
     fn stranger_cannot_lock_out_an_account() {
         let folder = tempfile::tempdir().unwrap();
-        let throttle = Throttle::open(["ann".to_owned()].iter(), folder.path());
+        let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         for _ in 0..20 {
-            throttle.failed("ann", address(1));
+            throttle.record_failure("ann", address(1));
         }
-        assert!(throttle.admit("ann", address(1)).is_err());
-        assert_eq!(throttle.admit("ann", address(2)), Ok(()));
+        assert!(throttle.check("ann", address(1)).is_err());
+        assert_eq!(throttle.check("ann", address(2)), Ok(()));
     }
 
     #[test]
     fn attack_from_many_addresses_is_slowed() {
         let folder = tempfile::tempdir().unwrap();
-        let throttle = Throttle::open(["ann".to_owned()].iter(), folder.path());
-        throttle.failed("ann", address(1));
-        throttle.passed("ann", address(1));
+        let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
+        throttle.record_failure("ann", address(1));
+        throttle.record_success("ann", address(1));
         for from in 100..160 {
-            throttle.failed("ann", address(from));
+            throttle.record_failure("ann", address(from));
         }
-        assert!(throttle.admit("ann", address(2)).is_err());
-        assert_eq!(throttle.admit("ann", address(1)), Ok(()), "she signed in there before");
+        assert!(throttle.check("ann", address(2)).is_err());
+        assert_eq!(throttle.check("ann", address(1)), Ok(()), "the account signed in there before");
         throttle.save();
-        let restarted = Throttle::open(["ann".to_owned()].iter(), folder.path());
-        assert!(restarted.admit("ann", address(2)).is_err());
-        assert_eq!(restarted.admit("ann", address(1)), Ok(()));
+        let restarted = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
+        assert!(restarted.check("ann", address(2)).is_err());
+        assert_eq!(restarted.check("ann", address(1)), Ok(()));
     }
 
     #[test]
     fn right_passwords_are_not_counted() {
         let folder = tempfile::tempdir().unwrap();
-        let throttle = Throttle::open(["ann".to_owned()].iter(), folder.path());
+        let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         for _ in 0..600 {
-            throttle.failed("ann", address(1));
-            throttle.passed("ann", address(1));
+            throttle.record_failure("ann", address(1));
+            throttle.record_success("ann", address(1));
         }
-        assert_eq!(throttle.admit("bob", address(1)), Ok(()));
+        assert_eq!(throttle.check("bob", address(1)), Ok(()));
     }
 
     #[test]
-    fn known_and_unknown_names_wait_as_long() {
+    fn known_and_unknown_names_wait_equally() {
         let folder = tempfile::tempdir().unwrap();
-        let throttle = Throttle::open(["ann".to_owned()].iter(), folder.path());
+        let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         for _ in 0..4 {
-            throttle.failed("ann", address(1));
-            throttle.failed("nobody", address(1));
+            throttle.record_failure("ann", address(1));
+            throttle.record_failure("nobody", address(1));
         }
-        assert_eq!(throttle.admit("ann", address(1)), Ok(()));
-        assert_eq!(throttle.admit("nobody", address(1)), Ok(()));
+        assert_eq!(throttle.check("ann", address(1)), Ok(()));
+        assert_eq!(throttle.check("nobody", address(1)), Ok(()));
         for _ in 0..4 {
-            throttle.failed("ann", address(1));
-            throttle.failed("nobody", address(1));
+            throttle.record_failure("ann", address(1));
+            throttle.record_failure("nobody", address(1));
         }
-        let waits = ["ann", "nobody"].map(|name| throttle.admit(name, address(1)).unwrap_err().as_secs());
+        let waits = ["ann", "nobody"].map(|name| throttle.check(name, address(1)).unwrap_err().as_secs());
         assert_eq!(waits[0], waits[1]);
-        throttle.passed("ann", address(1));
-        assert_eq!(throttle.admit("ann", address(1)), Ok(()), "and the address alone locks nobody out");
+        throttle.record_success("ann", address(1));
+        assert_eq!(throttle.check("ann", address(1)), Ok(()), "the address alone is below its limit");
     }
 }

@@ -1,178 +1,316 @@
-//! How people and programs come to be known: `[auth]`, and what goes with each mode.
-
-mod local;
-mod oidc;
-mod proxy;
+//! Reads `[auth]`: how people and programs sign in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ipnet::IpNet;
 use serde::Deserialize;
-use zooscope_protocol::access::{Mode, Role};
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::auth::{AuthMode, Role};
 
-use super::Error;
-use super::policy::duration;
-use crate::auth::secret::private;
+use super::{Error, invalid, parse_duration};
+use crate::auth::password::Phc;
+use crate::auth::settings::{Auth, Oidc, Proxy, Roles, Token, User};
+use crate::clock;
+use crate::secret::{Secret, read_private_file};
 
-pub use local::{Token, User};
-pub use oidc::Oidc;
-pub(super) use proxy::networks;
-pub use proxy::{Proxy, within};
+const DEFAULT_IDLE: Duration = Duration::from_secs(15 * 60);
+const DEFAULT_ABSOLUTE: Duration = Duration::from_secs(8 * 3_600);
+const MAX_ABSOLUTE: Duration = Duration::from_secs(24 * 3_600);
+const MAX_TOKEN_DAYS: u64 = 90;
 
-/// How people and programs come to be known.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Auth {
-    /// The one mode for people.
-    pub mode: Mode,
-    /// The role of whoever reaches loopback, where the mode is `none`.
-    pub loopback_role: Role,
-    /// Local users, by name.
-    pub users: BTreeMap<String, User>,
-    /// Bearer tokens, by the SHA-256 of the token.
-    pub tokens: BTreeMap<[u8; 32], Token>,
-    /// What a trusted proxy says.
-    pub proxy: Option<Proxy>,
-    /// The OpenID provider.
-    pub oidc: Option<Oidc>,
-    /// How long a session lasts without a request, where the user has no time of their own.
-    pub idle: Duration,
-    /// How long it lasts at most.
-    pub absolute: Duration,
-}
-
-/// Who has which role, by the exact names of groups or, with `user:` before it, of a user.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Roles {
-    by_role: BTreeMap<Role, BTreeSet<String>>,
-    approvers: BTreeSet<String>,
-}
-
-impl Roles {
-    /// The highest role of a user with these groups; `None` where there is none, and then they are not let in.
-    pub fn of(&self, user: &str, groups: &BTreeSet<String>) -> Option<(Role, bool)> {
-        let own = format!("user:{user}");
-        // A group that is called like the entry of a user is not that user.
-        let is_group = |group: &&String| !group.starts_with("user:");
-        let is = |names: &BTreeSet<String>| {
-            names.contains(&own) || groups.iter().filter(is_group).any(|group| names.contains(group))
-        };
-        let role = self.by_role.iter().rev().find(|(_, names)| is(names)).map(|(role, _)| *role)?;
-        Some((role, is(&self.approvers)))
-    }
-}
-
-/// `[auth]` of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(super) struct Table {
+pub(super) struct AuthTable {
     mode: Option<String>,
     loopback_role: Option<Role>,
     users_file: Option<PathBuf>,
-    user: Vec<local::UserTable>,
-    token: Vec<local::TokenTable>,
-    proxy: Option<proxy::Table>,
-    oidc: Option<oidc::Table>,
+    user: Vec<UserTable>,
+    token: Vec<TokenTable>,
+    proxy: Option<ProxyTable>,
+    oidc: Option<OidcTable>,
     idle: Option<String>,
     absolute: Option<String>,
 }
 
-impl Table {
-    /// Whether secrets stand in the file itself, which then nobody else may read.
-    pub(super) fn has_secrets(&self) -> bool {
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct UserTable {
+    name: String,
+    password: String,
+    role: Role,
+    #[serde(default)]
+    approver: bool,
+    idle: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TokenTable {
+    name: String,
+    sha256: String,
+    role: Role,
+    expires: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ProxyTable {
+    from: Vec<String>,
+    user_header: String,
+    groups_header: Option<String>,
+    secret_header: String,
+    secret_file: PathBuf,
+    #[serde(default)]
+    roles: BTreeMap<Role, BTreeSet<String>>,
+    #[serde(default)]
+    approvers: BTreeSet<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OidcTable {
+    issuer: String,
+    client_id: String,
+    client_secret_file: Option<PathBuf>,
+    redirect_url: String,
+    groups_claim: Option<String>,
+    #[serde(default)]
+    scopes: Vec<String>,
+    #[serde(default)]
+    roles: BTreeMap<Role, BTreeSet<String>>,
+    #[serde(default)]
+    approvers: BTreeSet<String>,
+}
+
+impl AuthTable {
+    /// Then only the user of the console may read the configuration file.
+    pub(super) fn has_inline_passwords(&self) -> bool {
         !self.user.is_empty()
     }
 
-    /// The text of the users' file; empty where there is none.
+    /// The contents of `users_file`, or nothing.
     pub(super) fn users_text(&self) -> Result<String, Error> {
-        let text = self.users_file.as_deref().map(private).transpose();
+        let text = self.users_file.as_deref().map(read_private_file).transpose();
         Ok(text.map_err(|why| Error::value("auth.users_file", why))?.unwrap_or_default())
     }
 
-    /// Checks it.
-    pub(super) fn check(self) -> Result<Auth, Error> {
+    pub(super) fn parse(self) -> Result<Auth, Error> {
         let mode = match self.mode.as_deref().unwrap_or("none") {
-            "none" => Mode::None,
-            "static" => Mode::Static,
-            "proxy" => Mode::Proxy,
-            "oidc" => Mode::Oidc,
+            "none" => AuthMode::None,
+            "static" => AuthMode::Static,
+            "proxy" => AuthMode::Proxy,
+            "oidc" => AuthMode::Oidc,
             other => {
-                let why = format!("`{other}` is no mode; write none, static, proxy or oidc");
-                return Err(Error::value("auth.mode", why));
+                let why = format!("`{other}` is not valid; use none, static, proxy or oidc");
+                return invalid("auth.mode", why);
             }
         };
-        let absolute = lasting("auth.absolute", self.absolute.as_deref(), ABSOLUTE, LONGEST)?;
-        let idle = lasting("auth.idle", self.idle.as_deref(), IDLE.min(absolute), absolute)?;
-        let users = local::users(self.user, self.users_file, absolute)?;
-        let tokens = local::tokens(self.token)?;
-        let only = |key: &str, there: bool, needed: Mode| {
-            if there == (mode == needed) {
-                Ok(())
-            } else if there {
-                Err(Error::value(
-                    key,
-                    format!("it is for the mode {needed}, and `auth.mode` is {mode}; there is exactly one"),
-                ))
-            } else {
-                Err(Error::value(key, format!("the mode {needed} takes it; see console.example.toml")))
+        let absolute =
+            session_lifetime("auth.absolute", self.absolute.as_deref(), DEFAULT_ABSOLUTE, MAX_ABSOLUTE)?;
+        let idle = session_lifetime("auth.idle", self.idle.as_deref(), DEFAULT_IDLE.min(absolute), absolute)?;
+        let users = self.parse_users(absolute)?;
+        let tokens = parse_tokens(self.token)?;
+        for (key, is_set, needed_in) in [
+            ("auth.user", !users.is_empty(), AuthMode::Static),
+            ("auth.proxy", self.proxy.is_some(), AuthMode::Proxy),
+            ("auth.oidc", self.oidc.is_some(), AuthMode::Oidc),
+        ] {
+            if is_set && mode != needed_in {
+                let why = format!("only valid if `auth.mode` is {needed_in}, but it is {mode}");
+                return invalid(key, why);
+            } else if !is_set && mode == needed_in {
+                let why = format!("required if `auth.mode` is {needed_in}; see console.example.toml");
+                return invalid(key, why);
             }
-        };
-        only("auth.user", !users.is_empty(), Mode::Static)?;
-        only("auth.proxy", self.proxy.is_some(), Mode::Proxy)?;
-        only("auth.oidc", self.oidc.is_some(), Mode::Oidc)?;
-        if mode != Mode::None && self.loopback_role.is_some() {
-            return Err(Error::value("auth.loopback_role", "it is for the mode none"));
         }
-        if mode == Mode::None && !tokens.is_empty() {
-            return Err(Error::value(
-                "auth.token",
-                "in the mode none everybody on loopback is let in without one",
-            ));
+        if mode != AuthMode::None && self.loopback_role.is_some() {
+            let why = format!("is not used while `auth.mode` is {mode}; remove it");
+            return invalid("auth.loopback_role", why);
+        }
+        if mode == AuthMode::None && !tokens.is_empty() {
+            return invalid("auth.token", "is not used while `auth.mode` is none; remove it");
         }
         Ok(Auth {
             mode,
             loopback_role: self.loopback_role.unwrap_or(Role::Admin),
             users,
             tokens,
-            proxy: self.proxy.map(proxy::Table::check).transpose()?,
-            oidc: self.oidc.map(oidc::Table::check).transpose()?,
+            proxy: self.proxy.map(parse_proxy).transpose()?,
+            oidc: self.oidc.map(parse_oidc).transpose()?,
             idle,
             absolute,
         })
     }
+
+    fn parse_users(&self, absolute: Duration) -> Result<BTreeMap<String, User>, Error> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct UsersFile {
+            #[serde(default)]
+            user: Vec<UserTable>,
+        }
+        let file: UsersFile = toml::from_str(&self.users_text()?).map_err(|error| {
+            // The complete error would contain the line, and so a password hash.
+            Error::value("auth.users_file", format!("the file is invalid: {}", error.message()))
+        })?;
+        let mut users = BTreeMap::new();
+        for table in self.user.iter().chain(&file.user) {
+            let key = format!("auth.user `{}`", table.name);
+            check_name(&key, &table.name)?;
+            let password = Phc::parse(&table.password).map_err(|why| Error::value(key.clone(), why))?;
+            if table.idle.is_some() && table.role != Role::Viewer {
+                let why = "only viewers can have their own `idle`, so that unattended screens cannot change anything";
+                return invalid(key, why);
+            }
+            let idle = match table.idle.as_deref() {
+                None => None,
+                given => Some(session_lifetime(&key, given, absolute, absolute)?),
+            };
+            let user = User { password, role: table.role, approver: table.approver, idle };
+            if users.insert(table.name.clone(), user).is_some() {
+                return invalid(key, "there are two users with this name");
+            }
+        }
+        Ok(users)
+    }
 }
 
-/// How long a session lasts without a request and at most, where nothing else is said, and the longest that it can be told to.
-const IDLE: Duration = Duration::from_secs(15 * 60);
-const ABSOLUTE: Duration = Duration::from_secs(8 * 3_600);
-const LONGEST: Duration = Duration::from_secs(24 * 3_600);
+fn session_lifetime(
+    key: &str,
+    text: Option<&str>,
+    default: Duration,
+    max: Duration,
+) -> Result<Duration, Error> {
+    let Some(text) = text else { return Ok(default) };
+    let is_valid = |time: &Duration| (Duration::from_secs(60)..=max).contains(time);
+    parse_duration(text).filter(is_valid).ok_or_else(|| {
+        let max = max.as_secs() / 60;
+        Error::value(key, format!("`{text}` is not valid; write a time from 1m to {max}m, such as 15m or 8h"))
+    })
+}
 
-/// Reads how long a session lasts: at least a minute, and not longer than `most`.
-fn lasting(key: &str, given: Option<&str>, default: Duration, most: Duration) -> Result<Duration, Error> {
-    let fits = |time: &Duration| (Duration::from_secs(60)..=most).contains(time);
-    match given.map(|text| (text, duration(text))) {
-        None => Ok(default),
-        Some((_, Some(time))) if fits(&time) => Ok(time),
-        Some((text, _)) => {
-            let most = most.as_secs() / 60;
-            Err(Error::value(key, format!("write a time from 1m to {most}m, as 15m or 8h; `{text}` is not")))
+fn check_name(key: &str, name: &str) -> Result<(), Error> {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '@');
+    if name.is_empty() || name.len() > 64 || !name.chars().all(is_valid) {
+        return invalid(key, "a name must have 1 to 64 letters, digits, '-', '_', '.' and '@'");
+    }
+    Ok(())
+}
+
+fn parse_tokens(tables: Vec<TokenTable>) -> Result<BTreeMap<[u8; 32], Token>, Error> {
+    let mut tokens = BTreeMap::new();
+    for TokenTable { name, sha256, role, expires } in tables {
+        let key = format!("auth.token `{name}`");
+        check_name(&key, &name)?;
+        let error = |why: &str| Error::value(key.clone(), why);
+        let hash: Option<[u8; 32]> = hex::decode(sha256).ok().and_then(|hash| hash.try_into().ok());
+        let hash = hash
+            .ok_or_else(|| error("`sha256` must have 64 hexadecimal digits: printf %s TOKEN | sha256sum"))?;
+        let expires: Timestamp =
+            expires.parse().map_err(|_| error("`expires` must be a time, such as 2026-12-31T00:00:00Z"))?;
+        if clock::now().millis_until(expires) > MAX_TOKEN_DAYS * 86_400_000 {
+            return Err(error("`expires` must be at most 90 days from now"));
+        }
+        if tokens.insert(hash, Token { name, role, expires }).is_some() {
+            return Err(error("two tokens are the same"));
         }
     }
+    Ok(tokens)
+}
+
+fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
+    let header = |key: &str, name: &str| {
+        let name = name.to_ascii_lowercase();
+        let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        let reserved = ["", "authorization", "cookie", "host", "origin", "forwarded", "x-forwarded-for"];
+        if name.bytes().all(is_valid) && !reserved.contains(&name.as_str()) {
+            Ok(name)
+        } else {
+            invalid(key, "use letters, digits and '-', and no standard header such as `Host`")
+        }
+    };
+    let from = parse_networks("auth.proxy.from", &table.from)?;
+    if from.is_empty() {
+        return invalid("auth.proxy.from", "set the networks of the proxy, such as 10.0.0.1/32");
+    }
+    if table.roles.is_empty() {
+        return invalid("auth.proxy.roles", "required, because nobody could sign in without it");
+    }
+    let user_header = header("auth.proxy.user_header", &table.user_header)?;
+    let secret_header = header("auth.proxy.secret_header", &table.secret_header)?;
+    if user_header == secret_header {
+        return invalid("auth.proxy.secret_header", "must not be the same as `user_header`");
+    }
+    let groups_header = table.groups_header.as_deref();
+    let secret =
+        Secret::from_file(&table.secret_file).map_err(|why| Error::value("auth.proxy.secret_file", why))?;
+    if secret.expose().len() < 16 {
+        return invalid("auth.proxy.secret_file", "the secret must have at least 16 characters");
+    }
+    Ok(Proxy {
+        from,
+        user_header,
+        groups_header: groups_header.map(|name| header("auth.proxy.groups_header", name)).transpose()?,
+        secret_header,
+        secret,
+        roles: Roles { by_role: table.roles, approvers: table.approvers },
+    })
+}
+
+/// Networks need a mask, so that nobody mistakes a single address for a network.
+pub(super) fn parse_networks(key: &str, texts: &[String]) -> Result<Vec<IpNet>, Error> {
+    let network = |text: &String| {
+        text.parse::<IpNet>().map(|network| network.trunc()).map_err(|_| {
+            let why = format!(
+                "`{text}` is not a network; write it with a mask, such as 10.0.0.1/32 or 2001:db8::/64"
+            );
+            Error::value(key, why)
+        })
+    };
+    texts.iter().map(network).collect()
+}
+
+fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
+    for (key, url) in [("auth.oidc.issuer", &table.issuer), ("auth.oidc.redirect_url", &table.redirect_url)] {
+        let uri = url.parse::<axum::http::Uri>().unwrap_or_default();
+        let host = uri.host().unwrap_or_default();
+        let is_loopback = host == "localhost" || host == "[::1]" || host.starts_with("127.");
+        if !(uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_loopback) {
+            return invalid(key, format!("`{url}` is not an https:// address"));
+        }
+    }
+    if !table.redirect_url.ends_with("/oidc/callback") {
+        let why = "must be the address of this console and end in /oidc/callback";
+        return invalid("auth.oidc.redirect_url", why);
+    }
+    if table.roles.is_empty() {
+        return invalid("auth.oidc.roles", "required, because nobody could sign in without it");
+    }
+    let secret = table.client_secret_file.as_deref().map(Secret::from_file).transpose();
+    Ok(Oidc {
+        client_secret: secret.map_err(|why| Error::value("auth.oidc.client_secret_file", why))?,
+        issuer: table.issuer,
+        client_id: table.client_id,
+        redirect_url: table.redirect_url,
+        groups_claim: table.groups_claim.unwrap_or_else(|| "groups".to_owned()),
+        scopes: table.scopes,
+        roles: Roles { by_role: table.roles, approvers: table.approvers },
+    })
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::auth::password::Phc;
 
-    /// The `[auth]` of a text.
     pub(crate) fn check(toml: &str) -> Result<Auth, String> {
-        let table: Table = toml::from_str(toml).map_err(|error| error.to_string())?;
-        table.check().map_err(|error| error.to_string())
+        let table: AuthTable = toml::from_str(toml).map_err(|error| error.to_string())?;
+        table.parse().map_err(|error| error.to_string())
     }
 
     #[test]
-    fn a_mistake_names_its_key() {
+    fn errors_name_the_key() {
         for (toml, says) in [
             ("mode = 'open'", "auth.mode"),
             ("mode = 'static'", "auth.user"),
@@ -203,42 +341,36 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_wall_lasts_longer_than_who_may_act() {
+    fn only_viewers_can_have_a_longer_idle_time() {
         let minutes = |auth: &Auth| (auth.idle.as_secs() / 60, auth.absolute.as_secs() / 60);
         assert_eq!(minutes(&check("").unwrap()), (15, 480));
         assert_eq!(minutes(&check("idle = '8h'").unwrap()), (480, 480));
         assert_eq!(minutes(&check("idle = '1m'\nabsolute = '24h'").unwrap()), (1, 1_440));
-        assert_eq!(
-            minutes(&check("absolute = '10m'").unwrap()),
-            (10, 10),
-            "nothing lasts longer than it may"
-        );
-        let phc = Phc::of("correct horse").unwrap();
+        assert_eq!(minutes(&check("absolute = '10m'").unwrap()), (10, 10), "`idle` is at most `absolute`");
+        let phc = Phc::hash("correct horse").unwrap();
         let user = |role: &str, idle: &str| {
             let table = format!("[[user]]\nname = 'wall'\npassword = '{}'\nrole = '{role}'\n", phc.as_str());
             check(&format!("mode = 'static'\n{table}idle = '{idle}'"))
         };
         let wall = user("viewer", "8h").unwrap();
         assert_eq!(wall.users["wall"].idle, Some(Duration::from_secs(8 * 3_600)));
-        assert_eq!(minutes(&wall), (15, 480), "only its own");
+        assert_eq!(minutes(&wall), (15, 480), "the default is unchanged");
         for (role, idle) in [("operator", "8h"), ("admin", "20m"), ("viewer", "9h"), ("viewer", "x")] {
             assert!(user(role, idle).unwrap_err().contains("wall"), "{role} {idle}");
         }
     }
 
     #[test]
-    fn the_highest_role_counts_and_none_is_none() {
-        let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>();
-        let roles = Roles {
-            by_role: BTreeMap::from([
-                (Role::Viewer, names(&["all"])),
-                (Role::Admin, names(&["zk", "user:ann"])),
-            ]),
-            approvers: names(&["zk"]),
-        };
-        assert_eq!(roles.of("bob", &names(&["all", "zk"])), Some((Role::Admin, true)));
-        assert_eq!(roles.of("bob", &names(&["all"])), Some((Role::Viewer, false)));
-        assert_eq!(roles.of("ann", &names(&[])), Some((Role::Admin, false)));
-        assert_eq!(roles.of("bob", &names(&["ALL", "user:ann2", "zk ", "user:ann"])), None);
+    fn networks_require_a_mask() {
+        use crate::auth::settings::contains_address;
+        let parse = |text: &str| parse_networks("k", &[text.to_owned()]);
+        for invalid in ["10.0.0.1", "2001:db8::1", "10.0.0.0/33", "", "*"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
+        }
+        let ten = parse("10.0.0.0/8").unwrap();
+        assert!(contains_address(&ten, "10.1.2.3".parse().unwrap()));
+        assert!(contains_address(&ten, "::ffff:10.1.2.3".parse().unwrap()));
+        assert!(!contains_address(&ten, "11.0.0.1".parse().unwrap()));
+        assert!(!contains_address(&parse("2001:db8::1/128").unwrap(), "2001:db8::2".parse().unwrap()));
     }
 }

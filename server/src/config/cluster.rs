@@ -1,121 +1,75 @@
-//! The clusters: which ensembles to watch, and how politely.
+//! Reads `[[cluster]]`: the ZooKeeper ensembles to mirror.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use axum::http::Uri;
 use serde::Deserialize;
-
 use zooscope_protocol::{Colour, Environment};
 
-use super::Error;
-use crate::auth::secret::Secret;
-use crate::ensemble::access::{Access, Identity, Scheme, Trust};
-use crate::ensemble::{ConnectString, Server};
+use super::limits::check_range;
+use super::{Error, invalid};
+use crate::secret::Secret;
+use crate::zookeeper::{ConnectOptions, Credentials, Scheme, TlsFiles};
+use crate::zookeeper::{ConnectString, Server};
 
-/// One ensemble to watch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
-    /// Its name in addresses: letters, digits, `-`, `_` and `.`.
     pub name: String,
-    /// Where it is.
-    pub connect: ConnectString,
-    /// The session time-out to ask for, from 2 to 120 seconds.
-    pub session_timeout: Duration,
-    /// How many requests a second the mirror may send; one request is one batch of reads.
-    pub requests_per_second: NonZeroU32,
-    /// How many KiB a second the mirror may read.
-    pub kib_per_second: NonZeroU32,
-    /// Whether the mirror may exceed both rates while ZooKeeper is idle.
-    pub adaptive_rate: bool,
-    /// Where each server's AdminServer is; `None` where it is not to be asked.
-    pub admin: Option<AdminUrl>,
-    /// Whether servers may be asked by four-letter words.
-    pub four_letter_words: bool,
-    /// What it is to those who operate it.
     pub environment: Environment,
-    /// Whom to believe that they are the servers, where they speak TLS.
-    pub trust: Option<Trust>,
-    /// As whom the mirror looks, where ZooKeeper is to know it.
-    pub mirror: Option<Identity>,
-    /// As whom and with which certificate is acted, where that is somebody else than the mirror.
-    pub actor: Option<Actor>,
-    /// The longest reply of a server that is taken, in bytes.
-    pub max_reply: usize,
+    /// The address and the credentials of the mirror.
+    pub mirror_access: ConnectOptions,
+    /// The address and the credentials of actions, which can have more permissions.
+    pub action_access: ConnectOptions,
+    pub session_timeout: Duration,
+    /// One request is one batch of reads.
+    pub requests_per_second: NonZeroU32,
+    pub kib_per_second: NonZeroU32,
+    /// Whether the mirror can exceed both rates while ZooKeeper is idle.
+    pub adaptive_rate: bool,
+    /// The address of each server's AdminServer. `None` if the console must not use it.
+    pub admin: Option<AdminUrl>,
+    pub four_letter_words: bool,
 }
 
-/// Who acts, where that is somebody else than who looks.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Actor {
-    /// By name.
-    pub identity: Option<Identity>,
-    /// By certificate and key.
-    pub own: Option<(PathBuf, PathBuf)>,
-}
-
-impl Cluster {
-    /// How the mirror reaches it, and as whom.
-    pub fn looking(&self) -> Access {
-        Access {
-            connect: self.connect.clone(),
-            trust: self.trust.clone(),
-            identity: self.mirror.clone(),
-            max_reply: self.max_reply,
-        }
-    }
-
-    /// How an action reaches it, and as whom.
-    pub fn acting(&self) -> Access {
-        let mut access = self.looking();
-        if let Some(Actor { identity, own }) = &self.actor {
-            if identity.is_some() {
-                access.identity.clone_from(identity);
-            }
-            if let (Some(own), Some(trust)) = (own, &mut access.trust) {
-                trust.own = Some(own.clone());
-            }
-        }
-        access
-    }
-}
-
-/// Where the AdminServers are: an address of plain HTTP with `{host}` in the place of the server's host.
+/// An HTTP address with `{host}` instead of the host of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminUrl(String);
 
 impl AdminUrl {
-    /// ZooKeeper's own default port and path (`admin.serverPort`, `admin.commandURL`).
+    /// ZooKeeper's own default (`admin.serverPort`, `admin.commandURL`).
     const DEFAULT: &str = "http://{host}:8080/commands";
     const HOST: &str = "{host}";
 
-    /// The address of the AdminServer of one server.
-    pub fn of(&self, server: &Server) -> String {
+    pub fn for_server(&self, server: &Server) -> String {
         self.0.replace(Self::HOST, &server.bracketed())
     }
 
-    /// Whether it is the one that nobody had to write.
     pub fn is_default(&self) -> bool {
         self.0 == Self::DEFAULT
     }
 
-    /// Reads the pattern for so many servers; `None` for `off`.
+    /// Returns `None` for `off`.
     fn parse(text: &str, servers: usize) -> Result<Option<Self>, String> {
         if text == "off" {
             return Ok(None);
         }
         if text.starts_with("https://") {
-            return Err("the AdminServer is asked by plain http:// only; write that, or \"off\"".to_owned());
+            return Err("https:// is not supported; write an http:// address, or \"off\"".to_owned());
         }
-        let uri = text.replace(Self::HOST, "host").parse::<Uri>();
-        let fits =
+        let is_valid =
             |uri: Uri| uri.scheme_str() == Some("http") && uri.host().is_some() && uri.query().is_none();
-        if !uri.is_ok_and(fits) {
-            return Err(format!("`{text}` is no address; write one as {}, or \"off\"", Self::DEFAULT));
+        if !text.replace(Self::HOST, "host").parse().is_ok_and(is_valid) {
+            return Err(format!(
+                "`{text}` is not valid; write an address such as {}, or \"off\"",
+                Self::DEFAULT
+            ));
         }
         if servers > 1 && !text.contains(Self::HOST) {
-            return Err("there are several servers; write {host} in the place of each one's host".to_owned());
+            return Err("there are several servers, so the address must contain {host}".to_owned());
         }
         Ok(Some(Self(text.trim_end_matches('/').to_owned())))
     }
@@ -123,62 +77,42 @@ impl AdminUrl {
 
 const MIB: usize = 1024 * 1024;
 
-/// A `[[cluster]]` of the file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Table {
-    #[serde(default = "Table::name")]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct ClusterTable {
     name: String,
     zookeeper: String,
-    #[serde(default = "Table::session_timeout_ms")]
     session_timeout_ms: u64,
-    #[serde(default = "Table::requests_per_second")]
     requests_per_second: u32,
-    #[serde(default = "Table::kib_per_second")]
     kib_per_second: u32,
-    #[serde(default = "Table::adaptive_rate")]
     adaptive_rate: bool,
-    #[serde(default = "Table::admin")]
     admin: String,
-    #[serde(default = "Table::four_letter_words")]
     four_letter_words: bool,
-    #[serde(default)]
     environment: Option<String>,
-    #[serde(default)]
     colour: Option<Colour>,
-    #[serde(default)]
     production: bool,
-    #[serde(default = "Table::reply_mib")]
     reply_mib: usize,
-    #[serde(default)]
     tls: Option<TlsTable>,
-    #[serde(default)]
-    auth: Option<AuthTable>,
-    #[serde(default)]
+    auth: Option<CredentialsTable>,
     actor: Option<ActorTable>,
 }
 
-/// `[cluster.tls]`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TlsTable {
     ca: PathBuf,
-    #[serde(default)]
     certificate: Option<PathBuf>,
-    #[serde(default)]
     key: Option<PathBuf>,
 }
 
-/// `[cluster.auth]`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct AuthTable {
+struct CredentialsTable {
     scheme: Scheme,
     user: String,
     password_file: PathBuf,
 }
 
-/// `[cluster.actor]`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ActorTable {
@@ -189,105 +123,75 @@ struct ActorTable {
     key: Option<PathBuf>,
 }
 
-impl Table {
-    fn name() -> String {
-        "default".to_owned()
-    }
-
-    fn session_timeout_ms() -> u64 {
-        15_000
-    }
-
-    fn requests_per_second() -> u32 {
-        500
-    }
-
-    fn kib_per_second() -> u32 {
-        16_384
-    }
-
-    fn adaptive_rate() -> bool {
-        true
-    }
-
-    fn admin() -> String {
-        AdminUrl::DEFAULT.to_owned()
-    }
-
-    fn four_letter_words() -> bool {
-        true
-    }
-
-    fn reply_mib() -> usize {
-        Access::MAX_REPLY / MIB
-    }
-
-    fn new(name: String, zookeeper: String) -> Self {
+impl Default for ClusterTable {
+    fn default() -> Self {
         Self {
-            name,
-            zookeeper,
-            session_timeout_ms: Self::session_timeout_ms(),
-            requests_per_second: Self::requests_per_second(),
-            kib_per_second: Self::kib_per_second(),
-            adaptive_rate: Self::adaptive_rate(),
-            admin: Self::admin(),
-            four_letter_words: Self::four_letter_words(),
+            name: "default".to_owned(),
+            // There is no default, so this is rejected.
+            zookeeper: String::new(),
+            session_timeout_ms: 15_000,
+            requests_per_second: 500,
+            kib_per_second: 16_384,
+            adaptive_rate: true,
+            admin: AdminUrl::DEFAULT.to_owned(),
+            four_letter_words: true,
             environment: None,
             colour: None,
             production: false,
-            reply_mib: Self::reply_mib(),
+            reply_mib: ConnectOptions::DEFAULT_MAX_REPLY_BYTES / MIB,
             tls: None,
             auth: None,
             actor: None,
         }
     }
+}
 
-    /// Reads `[NAME=]CONNECT`.
+impl ClusterTable {
+    /// Parses the flag `[NAME=]CONNECT`.
     pub(super) fn from_flag(text: &str) -> Self {
         match text.split_once('=') {
-            Some((name, connect)) => Self::new(name.to_owned(), connect.to_owned()),
-            None => Self::new(Self::name(), text.to_owned()),
+            Some((name, connect)) => {
+                Self { name: name.to_owned(), zookeeper: connect.to_owned(), ..Self::default() }
+            }
+            None => Self { zookeeper: text.to_owned(), ..Self::default() },
         }
     }
 }
 
-/// Checks the clusters; without any it is ZooKeeper's own default address.
-pub(super) fn clusters(key: &str, mut tables: Vec<Table>, read_only: bool) -> Result<Vec<Cluster>, Error> {
+/// Without any table, this uses ZooKeeper's own default address.
+pub(super) fn parse_clusters(
+    key: &str,
+    mut tables: Vec<ClusterTable>,
+    read_only: bool,
+) -> Result<Vec<Cluster>, Error> {
     if tables.is_empty() {
-        tables.push(Table::new(Table::name(), "127.0.0.1:2181".to_owned()));
+        tables.push(ClusterTable::from_flag("127.0.0.1:2181"));
     }
     let mut names = BTreeSet::new();
-    tables
-        .into_iter()
-        .map(|table| {
-            let cluster = check(key, table, read_only)?;
-            if names.insert(cluster.name.clone()) {
-                Ok(cluster)
-            } else {
-                let why = format!(
-                    "two clusters are called `{}`; give each a name, as prod=10.0.0.1:2181",
-                    cluster.name
-                );
-                Err(Error::value(key, why))
-            }
-        })
-        .collect()
+    let parse = |table: ClusterTable| {
+        if !names.insert(table.name.clone()) {
+            let name = &table.name;
+            let why = format!("two clusters have the name `{name}`; write names such as prod=10.0.0.1:2181");
+            return invalid(key, why);
+        }
+        parse_cluster(key, table, read_only)
+    };
+    tables.into_iter().map(parse).collect()
 }
 
-fn check(key: &str, table: Table, read_only: bool) -> Result<Cluster, Error> {
-    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if table.name.is_empty() || table.name.len() > 64 || !table.name.chars().all(fits) {
-        let why = format!("`{}` is no name for a cluster; use letters, digits, '-', '_' and '.'", table.name);
-        return Err(Error::value(key, why));
+fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Cluster, Error> {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if table.name.is_empty() || table.name.len() > 64 || !table.name.chars().all(is_valid) {
+        let why = format!("`{}` is not a valid name; use letters, digits, '-', '_' and '.'", table.name);
+        return invalid(key, why);
     }
     let connect = ConnectString::parse(&table.zookeeper).map_err(|error| {
-        Error::value(key, format!("the connect string `{}` is wrong: {error}", table.zookeeper))
+        Error::value(key, format!("the connect string `{}` is not valid: {error}", table.zookeeper))
     })?;
-    if !(2_000..=120_000).contains(&table.session_timeout_ms) {
-        return Err(Error::value(format!("{key}.session_timeout_ms"), "write 2000 to 120000 milliseconds"));
-    }
+    check_range(&format!("{key}.session_timeout_ms"), table.session_timeout_ms, 2_000..=120_000)?;
+    check_range(&format!("{key}.reply_mib"), table.reply_mib, 1..=1_024)?;
     let positive = |name: &str, value: u32| {
-        NonZeroU32::new(value).ok_or_else(|| Error::value(format!("{key}.{name}"), "write at least 1"))
+        NonZeroU32::new(value).ok_or_else(|| Error::value(format!("{key}.{name}"), "must be at least 1"))
     };
     let admin = AdminUrl::parse(&table.admin, connect.servers().len())
         .map_err(|why| Error::value(format!("{key}.admin"), why))?;
@@ -295,38 +199,31 @@ fn check(key: &str, table: Table, read_only: bool) -> Result<Cluster, Error> {
     if label.as_ref().is_some_and(|label| {
         label.is_empty() || label.chars().count() > 32 || label.contains(char::is_control)
     }) {
-        return Err(Error::value(format!("{key}.environment"), "write a label of 1 to 32 characters"));
+        return invalid(format!("{key}.environment"), "must have 1 to 32 characters");
     }
-    let environment = Environment {
-        label: label.or_else(|| table.production.then(|| "production".to_owned())),
-        colour: table.colour.unwrap_or(if table.production { Colour::Red } else { Colour::Grey }),
-        production: table.production,
-    };
-    if !(1..=1_024).contains(&table.reply_mib) {
-        return Err(Error::value(format!("{key}.reply_mib"), "write 1 to 1024 MiB"));
-    }
-    let mirror = table.auth.map(|auth| identity(key, "auth", auth)).transpose()?;
-    // A console that acts on nothing does not even know how it would.
-    let actor = table.actor.filter(|_| !read_only).map(|table| actor(key, table)).transpose()?;
-    let names = [mirror.as_ref(), actor.as_ref().and_then(|actor| actor.identity.as_ref())];
-    let trust = trust(key, table.tls, &connect, actor.as_ref())?;
-    if names.iter().any(Option::is_some)
-        && let Some(server) = connect.servers().find(|server| !server.tls && !is_loopback(&server.host))
-    {
-        let why = format!(
-            "a password would go to `{server}` in clear, or nearly so; write tcp+tls:// before it and name the `ca` in \
-             [cluster.tls]"
-        );
-        return Err(Error::value(format!("{key}.auth"), why));
-    }
-    Ok(Cluster {
-        trust,
-        mirror,
-        actor,
-        max_reply: table.reply_mib * MIB,
-        environment,
-        name: table.name,
+    check_tls(key, &connect, table.tls.is_some())?;
+    let mirror_access = ConnectOptions {
+        tls: table.tls.map(|tls| parse_tls(key, tls)).transpose()?,
+        credentials: table.auth.map(|auth| parse_credentials(&format!("{key}.auth"), auth)).transpose()?,
+        max_reply_bytes: table.reply_mib * MIB,
         connect,
+    };
+    let mut action_access = mirror_access.clone();
+    // A read-only console doesn't even load these credentials.
+    if let Some(actor) = table.actor.filter(|_| !read_only) {
+        apply_actor(key, actor, &mut action_access)?;
+    }
+    check_encryption(key, &mirror_access)?;
+    check_encryption(key, &action_access)?;
+    Ok(Cluster {
+        name: table.name,
+        environment: Environment {
+            label: label.or_else(|| table.production.then(|| "production".to_owned())),
+            colour: table.colour.unwrap_or(if table.production { Colour::Red } else { Colour::Grey }),
+            production: table.production,
+        },
+        mirror_access,
+        action_access,
         admin,
         four_letter_words: table.four_letter_words,
         session_timeout: Duration::from_millis(table.session_timeout_ms),
@@ -336,82 +233,90 @@ fn check(key: &str, table: Table, read_only: bool) -> Result<Cluster, Error> {
     })
 }
 
-/// Whether a host is this machine by its own name or number, without anybody's word for it.
-fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
+fn parse_tls(key: &str, table: TlsTable) -> Result<TlsFiles, Error> {
+    let client_certificate = parse_certificate(&format!("{key}.tls"), table.certificate, table.key)?;
+    let tls = TlsFiles { ca: table.ca, client_certificate };
+    // Reading the files now reports mistakes at the start.
+    tls.client_config().map_err(|(field, why)| Error::value(format!("{key}.tls.{field}"), why))?;
+    Ok(tls)
 }
 
-/// Whom to believe; the files are read once, so that a mistake is found at the start.
-fn trust(
-    key: &str,
-    table: Option<TlsTable>,
-    connect: &ConnectString,
-    actor: Option<&Actor>,
-) -> Result<Option<Trust>, Error> {
-    let tls = connect.servers().filter(|server| server.tls).count();
-    let Some(table) = table else {
-        if tls > 0 {
-            let why = "it names who vouches for the servers (`ca`), without which nobody is believed";
-            return Err(Error::value(format!("{key}.tls"), why));
-        }
-        return match actor.and_then(|actor| actor.own.as_ref()) {
-            None => Ok(None),
-            Some(_) => Err(Error::value(format!("{key}.actor.certificate"), "it takes [cluster.tls] too")),
-        };
-    };
-    if tls < connect.servers().len() {
-        let why = "write tcp+tls:// before each server: one that speaks plainly would be told as much";
-        return Err(Error::value(format!("{key}.zookeeper"), why));
-    }
-    let trust = Trust { ca: table.ca, own: pair(&format!("{key}.tls"), table.certificate, table.key)? };
-    let acting =
-        actor.and_then(|actor| actor.own.clone()).map(|own| Trust { own: Some(own), ..trust.clone() });
-    for (table, trust) in [("tls", Some(&trust)), ("actor", acting.as_ref())] {
-        if let Some(trust) = trust {
-            trust.read().map_err(|(at, why)| Error::value(format!("{key}.{table}.{at}"), why))?;
-        }
-    }
-    Ok(Some(trust))
-}
-
-/// A certificate and its key: both or none.
-fn pair(
+fn parse_certificate(
     key: &str,
     certificate: Option<PathBuf>,
-    own: Option<PathBuf>,
+    private_key: Option<PathBuf>,
 ) -> Result<Option<(PathBuf, PathBuf)>, Error> {
-    match (certificate, own) {
-        (Some(certificate), Some(own)) => Ok(Some((certificate, own))),
+    match (certificate, private_key) {
+        (Some(certificate), Some(private_key)) => Ok(Some((certificate, private_key))),
         (None, None) => Ok(None),
-        _ => Err(Error::value(format!("{key}.certificate"), "`certificate` and `key` go together")),
+        _ => invalid(format!("{key}.certificate"), "`certificate` and `key` must be set together"),
     }
 }
 
-fn identity(key: &str, table: &str, auth: AuthTable) -> Result<Identity, Error> {
-    let fits = |c: char| c.is_ascii_graphic() && c != ':';
-    if auth.user.is_empty() || auth.user.len() > 128 || !auth.user.chars().all(fits) {
-        let why = "a name is 1 to 128 printable characters without ':'";
-        return Err(Error::value(format!("{key}.{table}.user"), why));
+fn parse_credentials(key: &str, table: CredentialsTable) -> Result<Credentials, Error> {
+    let is_valid = |c: char| c.is_ascii_graphic() && c != ':';
+    if table.user.is_empty() || table.user.len() > 128 || !table.user.chars().all(is_valid) {
+        let why = "must have 1 to 128 printable ASCII characters without ':'";
+        return invalid(format!("{key}.user"), why);
     }
-    let password = Secret::from_file(&auth.password_file)
-        .map_err(|why| Error::value(format!("{key}.{table}.password_file"), why))?;
-    Ok(Identity { scheme: auth.scheme, user: auth.user, password })
+    let password = Secret::from_file(&table.password_file)
+        .map_err(|why| Error::value(format!("{key}.password_file"), why))?;
+    Ok(Credentials { scheme: table.scheme, user: table.user, password })
 }
 
-fn actor(key: &str, table: ActorTable) -> Result<Actor, Error> {
-    let own = pair(&format!("{key}.actor"), table.certificate, table.key)?;
-    let identity = match (table.scheme, table.user, table.password_file) {
+/// Replaces the credentials of the mirror by those of `[cluster.actor]`.
+fn apply_actor(key: &str, table: ActorTable, access: &mut ConnectOptions) -> Result<(), Error> {
+    let key = format!("{key}.actor");
+    let certificate = parse_certificate(&key, table.certificate, table.key)?;
+    let credentials = match (table.scheme, table.user, table.password_file) {
         (Some(scheme), Some(user), Some(password_file)) => {
-            Some(identity(key, "actor", AuthTable { scheme, user, password_file })?)
+            Some(parse_credentials(&key, CredentialsTable { scheme, user, password_file })?)
         }
         (None, None, None) => None,
-        _ => {
-            let why = "`scheme`, `user` and `password_file` go together";
-            return Err(Error::value(format!("{key}.actor"), why));
-        }
+        _ => return invalid(key, "`scheme`, `user` and `password_file` must be set together"),
     };
-    if identity.is_none() && own.is_none() {
-        return Err(Error::value(format!("{key}.actor"), "it says nothing; write who acts, or leave it out"));
+    if credentials.is_none() && certificate.is_none() {
+        return invalid(key, "has no effect; write a user or a certificate, or remove it");
     }
-    Ok(Actor { identity, own })
+    if credentials.is_some() {
+        access.credentials = credentials;
+    }
+    if certificate.is_some() {
+        let Some(tls) = &mut access.tls else {
+            return invalid(format!("{key}.certificate"), "requires [cluster.tls]");
+        };
+        tls.client_certificate = certificate;
+        tls.client_config().map_err(|(field, why)| Error::value(format!("{key}.{field}"), why))?;
+    }
+    Ok(())
+}
+
+/// `[cluster.tls]` must be set if all servers use TLS, and only then.
+fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Error> {
+    if !has_tls && connect.servers().any(|server| server.tls) {
+        return invalid(format!("{key}.tls"), "required for tcp+tls://, with the certificates in `ca`");
+    }
+    if has_tls && !connect.servers().all(|server| server.tls) {
+        let why = "write tcp+tls:// before each server, because [cluster.tls] is set";
+        return invalid(format!("{key}.zookeeper"), why);
+    }
+    Ok(())
+}
+
+/// Passwords need encrypted connections, except to this machine.
+fn check_encryption(key: &str, access: &ConnectOptions) -> Result<(), Error> {
+    let is_loopback = |host: &str| {
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
+    };
+    let mut unencrypted = access.connect.servers().filter(|server| !server.tls && !is_loopback(&server.host));
+    match unencrypted.next().filter(|_| access.credentials.is_some()) {
+        None => Ok(()),
+        Some(server) => {
+            let why = format!(
+                "the password would be sent to `{server}` without encryption; write tcp+tls:// before the server and set `ca` in \
+                 [cluster.tls]"
+            );
+            invalid(format!("{key}.auth"), why)
+        }
+    }
 }

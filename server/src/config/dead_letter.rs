@@ -1,87 +1,75 @@
-//! Where items of queues are set aside, as `[[dead_letter]]` tables.
+//! Reads `[[dead_letter]]`: the directories for the dead letters of queues.
 
 use serde::Deserialize;
-use zooscope_model::Pattern;
-use zooscope_protocol::ZnodePath;
+use zooscope_protocol::{PathPattern, ZnodePath};
 
-use super::Error;
+use super::{Error, invalid, parse_pattern};
 
-/// One table of the file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Table {
+pub(super) struct DeadLetterTable {
     queue: String,
     to: String,
 }
 
-/// The directories by queue. Beside those that are configured each queue has one of its own.
+/// Templates of directories by queue. Queues without one use a directory next to the queue.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct DeadLetters(Vec<(Pattern, String)>);
+pub struct DeadLetters(Vec<(PathPattern, String)>);
 
 impl DeadLetters {
-    /// The most tables.
-    const MOST: usize = 100;
+    const MAX_TABLES: usize = 100;
+    const PLACEHOLDERS: [&str; 3] = ["{path}", "{parent}", "{name}"];
 
-    /// Checks the tables of a file.
-    pub(super) fn of(tables: Vec<Table>) -> Result<Self, Error> {
-        if tables.len() > Self::MOST {
-            return Err(Error::value("dead_letter", format!("there are at most {} tables", Self::MOST)));
+    pub(super) fn parse(tables: Vec<DeadLetterTable>) -> Result<Self, Error> {
+        if tables.len() > Self::MAX_TABLES {
+            return invalid("dead_letter", format!("there can be at most {} tables", Self::MAX_TABLES));
         }
-        let checked = tables.into_iter().map(|Table { queue, to }| {
-            let pattern = Pattern::parse(&queue)
-                .map_err(|error| Error::value("dead_letter.queue", format!("`{queue}`: {error}")))?;
-            let sample = ZnodePath::parse("/a/b").ok().and_then(|sample| filled(&to, &sample));
-            if sample.is_none() || to.matches(['{', '}']).count() != 2 * places(&to) {
+        let parse = |DeadLetterTable { queue, to }| {
+            let pattern = parse_pattern("dead_letter.queue", &queue)?;
+            let sample = ZnodePath::parse("/a/b").ok().and_then(|sample| expand(&to, &sample));
+            let placeholders: usize = Self::PLACEHOLDERS.iter().map(|name| to.matches(name).count()).sum();
+            if sample.is_none() || to.matches(['{', '}']).count() != 2 * placeholders {
                 let why = format!(
-                    "`{to}` is no path; write one from the root, in which {{path}}, {{parent}} and {{name}} stand for those of the queue"
+                    "`{to}` is not valid; write an absolute path, which can contain {{path}}, {{parent}} and {{name}} of the queue"
                 );
-                return Err(Error::value("dead_letter.to", why));
+                return invalid("dead_letter.to", why);
             }
             Ok((pattern, to))
-        });
-        checked.collect::<Result<_, _>>().map(Self)
+        };
+        tables.into_iter().map(parse).collect::<Result<_, _>>().map(Self)
     }
 
-    /// The directory for a queue's items, where one is configured.
-    pub fn of_queue(&self, queue: &ZnodePath) -> Option<ZnodePath> {
-        self.0.iter().find(|(pattern, _)| pattern.matches(queue)).and_then(|(_, to)| filled(to, queue))
+    pub fn directory_for(&self, queue: &ZnodePath) -> Option<ZnodePath> {
+        self.0.iter().find(|(pattern, _)| pattern.matches(queue)).and_then(|(_, to)| expand(to, queue))
     }
 }
 
-/// How many places are to be filled.
-fn places(to: &str) -> usize {
-    ["{path}", "{parent}", "{name}"].into_iter().map(|place| to.matches(place).count()).sum()
-}
-
-fn filled(to: &str, queue: &ZnodePath) -> Option<ZnodePath> {
-    // What is above a queue at the root is nothing, not a slash.
+fn expand(template: &str, queue: &ZnodePath) -> Option<ZnodePath> {
+    // The parent of a queue at the root is empty, not a slash.
     let parent = queue.parent().filter(|parent| !parent.is_root());
     let parent = parent.as_ref().map_or("", |parent| parent.as_str());
-    let name = queue.name();
-    ZnodePath::parse(
-        &to.replace("{path}", queue.as_str()).replace("{parent}", parent).replace("{name}", name),
-    )
-    .ok()
+    let path = template.replace("{path}", queue.as_str()).replace("{parent}", parent);
+    ZnodePath::parse(&path.replace("{name}", queue.name())).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn table(queue: &str, to: &str) -> Table {
-        Table { queue: queue.to_owned(), to: to.to_owned() }
+    fn table(queue: &str, to: &str) -> DeadLetterTable {
+        DeadLetterTable { queue: queue.to_owned(), to: to.to_owned() }
     }
 
     #[test]
-    fn the_first_that_is_about_a_queue_says_where() {
-        let letters = DeadLetters::of(vec![
+    fn first_matching_table_wins() {
+        let letters = DeadLetters::parse(vec![
             table("/billing/**", "/dead{path}"),
             table("/*", "{parent}/{name}-dead"),
             table("/a/*", "{parent}/{name}-dead"),
         ])
         .unwrap();
         let of = |path: &str| {
-            letters.of_queue(&ZnodePath::parse(path).unwrap()).map(|path| path.as_str().to_owned())
+            letters.directory_for(&ZnodePath::parse(path).unwrap()).map(|path| path.as_str().to_owned())
         };
         assert_eq!(of("/billing/eu/invoices").as_deref(), Some("/dead/billing/eu/invoices"));
         assert_eq!(of("/queue").as_deref(), Some("/queue-dead"));
@@ -90,14 +78,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_path_is_refused_by_its_key() {
+    fn invalid_paths_name_their_key() {
         for (queue, to, key) in [
             ("billing", "/dead", "dead_letter.queue"),
             ("/billing", "dead", "dead_letter.to"),
             ("/billing", "/dead/{queue}", "dead_letter.to"),
             ("/billing", "/dead/{path}", "dead_letter.to"),
         ] {
-            let error = DeadLetters::of(vec![table(queue, to)]).unwrap_err().to_string();
+            let error = DeadLetters::parse(vec![table(queue, to)]).unwrap_err().to_string();
             assert!(error.contains(key), "{queue} {to}: {error}");
         }
     }

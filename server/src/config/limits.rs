@@ -1,29 +1,26 @@
-//! The bounds of everything that could grow.
+//! Reads the tables that consist of numbers: `[limits]`, `[history]`, `[thresholds]` and `[audit]`.
+
+use std::fmt::Display;
+use std::ops::RangeInclusive;
 
 use serde::Deserialize;
+use zooscope_model::{SeverityLevels, Thresholds};
+use zooscope_protocol::PathPattern;
 
-use super::Error;
+use super::{Error, invalid, parse_pattern};
 
-/// The bounds.
+/// `console.example.toml` explains each limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
-    /// How many events each cluster's journal keeps, 100 to 1,000,000.
     pub journal_events: usize,
-    /// How many browsers may be connected at once, 1 to 10,000.
+    pub history_mib: usize,
     pub connections: usize,
-    /// How many streams one person may have open at once, 1 to 10,000; where nobody is known this does not count.
     pub streams_per_person: usize,
-    /// How many connections there may be at once, beside the streams, 10 to 100,000.
     pub sockets: usize,
-    /// How many of these one address may have, 1 to 100,000. Loopback and trusted proxies have no such limit.
     pub sockets_per_address: usize,
-    /// How many items one bulk may be about, 1 to 100,000.
     pub bulk_items: usize,
-    /// How many views one browser may be subscribed to at once, 1 to 1,000.
     pub subscriptions: usize,
-    /// How many actions one person may do in a minute, 1 to 10,000. Without it 10 where people sign in, and as many as one can
-    /// where nobody is known.
     pub actions_per_minute: Option<u32>,
 }
 
@@ -31,6 +28,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             journal_events: 20_000,
+            history_mib: 16,
             connections: 1_100,
             streams_per_person: 10,
             sockets: 2_000,
@@ -44,20 +42,160 @@ impl Default for Limits {
 
 impl Limits {
     pub(super) fn check(&self) -> Result<(), Error> {
-        for (key, value, least, most) in [
-            ("journal_events", self.journal_events, 100, 1_000_000),
-            ("connections", self.connections, 1, 10_000),
-            ("streams_per_person", self.streams_per_person, 1, 10_000),
-            ("sockets", self.sockets, 10, 100_000),
-            ("sockets_per_address", self.sockets_per_address, 1, 100_000),
-            ("bulk_items", self.bulk_items, 1, 100_000),
-            ("subscriptions", self.subscriptions, 1, 1_000),
-            ("actions_per_minute", self.actions_per_minute.map_or(1, |times| times as usize), 1, 10_000),
-        ] {
-            if !(least..=most).contains(&value) {
-                return Err(Error::value(format!("limits.{key}"), format!("write {least} to {most}")));
-            }
+        check_range("limits.journal_events", self.journal_events, 100..=1_000_000)?;
+        check_range("limits.history_mib", self.history_mib, 0..=10_000)?;
+        check_range("limits.connections", self.connections, 1..=10_000)?;
+        check_range("limits.streams_per_person", self.streams_per_person, 1..=10_000)?;
+        check_range("limits.sockets", self.sockets, 10..=100_000)?;
+        check_range("limits.sockets_per_address", self.sockets_per_address, 1..=100_000)?;
+        check_range("limits.bulk_items", self.bulk_items, 1..=100_000)?;
+        check_range("limits.subscriptions", self.subscriptions, 1..=1_000)?;
+        check_range("limits.actions_per_minute", self.actions_per_minute.unwrap_or(1), 1..=10_000)
+    }
+}
+
+/// `[history]`: how long the recording of locks and sessions is kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct History {
+    /// 0 records nothing and deletes earlier records.
+    pub keep_days: u32,
+    /// For each cluster.
+    pub max_mib: u32,
+}
+
+impl Default for History {
+    fn default() -> Self {
+        Self { keep_days: 14, max_mib: 1_024 }
+    }
+}
+
+impl History {
+    pub(super) fn check(&self) -> Result<(), Error> {
+        check_range("history.keep_days", self.keep_days, 0..=3_650)?;
+        check_range("history.max_mib", self.max_mib, 1..=1_000_000)
+    }
+}
+
+pub(super) fn check_range<T: PartialOrd + Display + Copy>(
+    key: &str,
+    value: T,
+    range: RangeInclusive<T>,
+) -> Result<(), Error> {
+    let (min, max) = range.into_inner();
+    if min <= value && value <= max {
+        return Ok(());
+    }
+    invalid(key, format!("must be between {min} and {max}"))
+}
+
+/// `[thresholds]`, in seconds.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct ThresholdsTable {
+    held_s: [u64; 3],
+    waiting_s: [u64; 3],
+    queue_s: u64,
+    taken_s: u64,
+    returns: u32,
+    wedged_s: u64,
+    left_over_s: u64,
+    abandoned_s: u64,
+}
+
+impl Default for ThresholdsTable {
+    fn default() -> Self {
+        let Thresholds { held, waiting, queue, taken, returns, wedged, left_over, abandoned } =
+            Thresholds::default();
+        let to_array = |levels: SeverityLevels| [levels.watch, levels.warn, levels.critical];
+        Self {
+            held_s: to_array(held),
+            waiting_s: to_array(waiting),
+            queue_s: queue,
+            taken_s: taken,
+            returns,
+            wedged_s: wedged,
+            left_over_s: left_over,
+            abandoned_s: abandoned,
         }
-        Ok(())
+    }
+}
+
+impl ThresholdsTable {
+    pub(super) fn parse(self) -> Result<Thresholds, Error> {
+        check_range("thresholds.returns", self.returns, 2..=1_000)?;
+        Ok(Thresholds {
+            held: levels("thresholds.held_s", self.held_s)?,
+            waiting: levels("thresholds.waiting_s", self.waiting_s)?,
+            queue: seconds("thresholds.queue_s", self.queue_s)?,
+            taken: seconds("thresholds.taken_s", self.taken_s)?,
+            returns: self.returns,
+            wedged: seconds("thresholds.wedged_s", self.wedged_s)?,
+            left_over: seconds("thresholds.left_over_s", self.left_over_s)?,
+            abandoned: seconds("thresholds.abandoned_s", self.abandoned_s)?,
+        })
+    }
+}
+
+fn seconds(key: &str, value: u64) -> Result<u64, Error> {
+    const YEAR_S: u64 = 365 * 86_400;
+    check_range(key, value, 1..=YEAR_S).map(|()| value)
+}
+
+fn levels(key: &str, [watch, warn, critical]: [u64; 3]) -> Result<SeverityLevels, Error> {
+    if watch > warn || warn > critical {
+        return invalid(key, "the three numbers must not decrease: info, warning, critical");
+    }
+    Ok(SeverityLevels {
+        watch: seconds(key, watch)?,
+        warn: seconds(key, warn)?,
+        critical: seconds(key, critical)?,
+    })
+}
+
+/// The settings of the audit log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Audit {
+    pub keep_days: u32,
+    /// How many bytes of a znode's data the log shows.
+    pub data_bytes: usize,
+    /// Znodes whose data the log doesn't show.
+    pub masks: Vec<PathPattern>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct AuditTable {
+    keep_days: u32,
+    data_bytes: usize,
+    mask: Vec<AuditMaskTable>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AuditMaskTable {
+    path: String,
+}
+
+impl Default for AuditTable {
+    fn default() -> Self {
+        Self { keep_days: 365, data_bytes: 1_024, mask: Vec::new() }
+    }
+}
+
+impl Default for Audit {
+    fn default() -> Self {
+        let AuditTable { keep_days, data_bytes, .. } = AuditTable::default();
+        Self { keep_days, data_bytes, masks: Vec::new() }
+    }
+}
+
+impl AuditTable {
+    pub(super) fn parse(self) -> Result<Audit, Error> {
+        check_range("audit.keep_days", self.keep_days, 1..=36_500)?;
+        check_range("audit.data_bytes", self.data_bytes, 0..=1024 * 1024)?;
+        let masks = self.mask.iter().map(|mask| parse_pattern("audit.mask.path", &mask.path));
+        let masks = masks.collect::<Result<_, _>>()?;
+        Ok(Audit { keep_days: self.keep_days, data_bytes: self.data_bytes, masks })
     }
 }

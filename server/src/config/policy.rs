@@ -1,39 +1,32 @@
-//! The rules of `[[policy]]` and `[[mask]]`.
+//! Reads `[[policy]]` and `[[mask]]`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Deserialize;
-use zooscope_protocol::access::{Mode, Role};
+use zooscope_protocol::auth::{AuthMode, Role};
 
-use super::Error;
-use crate::auth::deed::Deed;
-use crate::auth::pattern::Pattern;
-use crate::auth::policy::{Deeds, Demands, Mask, Policy, Rate, Rule};
+use super::{Error, invalid, parse_duration, parse_pattern};
+use crate::auth::permission::Permission;
+use crate::auth::policy::{Mask, Policy, RateLimit, Requirements, Rule};
 
-/// A `[[policy]]` of the file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Table {
-    #[serde(default = "any")]
+pub(super) struct PolicyTable {
+    #[serde(default = "any_cluster")]
     cluster: String,
     path: String,
-    #[serde(default)]
     actions: Option<Vec<String>>,
-    #[serde(default)]
     allow: Option<BTreeMap<Role, Vec<String>>>,
     #[serde(default)]
     deny: BTreeMap<Role, Vec<String>>,
-    #[serde(default)]
-    require: Option<Require>,
-    #[serde(default)]
+    require: Option<RequireTable>,
     rate: Option<String>,
 }
 
-/// Its `require`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Require {
+struct RequireTable {
     reason: bool,
     ticket: Option<String>,
     approvals: u8,
@@ -41,153 +34,123 @@ struct Require {
     step_up: Option<String>,
 }
 
-/// A `[[mask]]` of the file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct MaskTable {
-    #[serde(default = "any")]
+    #[serde(default = "any_cluster")]
     cluster: String,
     path: String,
-    #[serde(default = "admin")]
-    unless: Role,
+    unless: Option<Role>,
 }
 
-fn any() -> String {
+fn any_cluster() -> String {
     "*".to_owned()
 }
 
-fn admin() -> Role {
-    Role::Admin
-}
-
-/// Checks the rules.
-pub(super) fn policy(tables: Vec<Table>, masks: Vec<MaskTable>) -> Result<Policy, Error> {
-    let rules = tables.into_iter().map(rule).collect::<Result<_, _>>()?;
-    let mask = |table: MaskTable| {
-        let path = Pattern::parse(&table.path).map_err(|why| Error::value("mask.path", why))?;
-        Ok(Mask { cluster: table.cluster, path, unless: table.unless })
+pub(super) fn parse_policy(
+    rules: Vec<PolicyTable>,
+    masks: Vec<MaskTable>,
+    mode: AuthMode,
+) -> Result<Policy, Error> {
+    let parse_mask = |MaskTable { cluster, path, unless }| {
+        let path = parse_pattern("mask.path", &path)?;
+        Ok(Mask { cluster, path, min_role: unless.unwrap_or(Role::Admin) })
     };
-    Ok(Policy { rules, masks: masks.into_iter().map(mask).collect::<Result<_, Error>>()? })
+    Ok(Policy {
+        rules: rules.into_iter().map(|rule| parse_rule(rule, mode)).collect::<Result<_, _>>()?,
+        masks: masks.into_iter().map(parse_mask).collect::<Result<_, Error>>()?,
+    })
 }
 
-/// Whether what the rules demand can be given in this mode. Errors: the rule that nobody could satisfy.
-pub(super) fn fits(policy: &Policy, mode: Mode) -> Result<(), Error> {
-    for rule in &policy.rules {
-        let Some(require) = &rule.require else { continue };
-        let key = format!("policy.require of `{}`", rule.path);
-        if require.approvals > 0 && mode == Mode::None {
-            return Err(Error::value(
-                key,
-                "nobody signs in (`auth.mode` is none), so there is no other person to approve",
-            ));
-        }
-        if require.step_up.is_some() && matches!(mode, Mode::None | Mode::Proxy) {
-            let why = format!("nobody can prove again who they are where `auth.mode` is {mode}");
-            return Err(Error::value(key, why));
-        }
-    }
-    Ok(())
-}
-
-fn rule(table: Table) -> Result<Rule, Error> {
-    let path = Pattern::parse(&table.path).map_err(|why| Error::value("policy.path", why))?;
+fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
+    let path = parse_pattern("policy.path", &table.path)?;
     let key = |name: &str| format!("policy.{name} of `{path}`");
     let by_role = |name: &str, table: BTreeMap<Role, Vec<String>>| {
-        let deeds = table.into_iter().map(|(role, names)| Ok((role, deeds(&key(name), &names)?)));
-        deeds.collect::<Result<Vec<_>, Error>>()
+        let parse = |(role, names): (Role, Vec<String>)| Ok((role, parse_permissions(&key(name), &names)?));
+        table.into_iter().map(parse).collect::<Result<Vec<_>, Error>>()
     };
-    let allow = table.allow.map(|allow| by_role("allow", allow)).transpose()?;
-    for (role, deeds) in allow.iter().flatten() {
+    for (role, names) in table.allow.iter().flatten() {
         if *role == Role::Viewer {
-            return Err(Error::value(key("allow"), "a viewer only looks; name operator or admin"));
+            return invalid(key("allow"), "viewers can never change anything; write operator or admin");
         }
-        if let Deeds::These(deeds) = deeds
-            && let Some(deed) = deeds.iter().find(|deed| !deed.writes())
-        {
-            let why =
-                format!("`{}` needs no rule that allows it; deny it where it shall not be", deed.name());
-            return Err(Error::value(key("allow"), why));
+        let is_read_only = |name: &&String| Permission::from_name(name).is_some_and(|named| !named.writes());
+        if let Some(name) = names.iter().find(is_read_only) {
+            return invalid(key("allow"), format!("`{name}` is always allowed; use `deny` to forbid it"));
         }
     }
+    let allow = table.allow.map(|allow| by_role("allow", allow)).transpose()?;
     let deny = by_role("deny", table.deny)?;
-    let about = match table.actions {
-        None => Deeds::Any,
-        Some(names) => deeds(&key("actions"), &names)?,
+    let applies_to = match table.actions {
+        None => Permission::all().collect(),
+        Some(names) => parse_permissions(&key("actions"), &names)?,
     };
-    let mut require = table.require.map(|require| demands(&key("require"), require)).transpose()?;
+    let require = table.require.map(|require| parse_requirements(&key("require"), require, mode));
+    let mut require = require.transpose()?;
     if let Some(text) = table.rate {
-        let (times, within) = rate(&text).ok_or_else(|| {
-            Error::value(key("rate"), format!("`{text}` is no rate; write one as 3/10m/user"))
+        let (max_actions, period) = parse_rate(&text).ok_or_else(|| {
+            Error::value(key("rate"), format!("`{text}` is not valid; write a rate such as 3/10m/user"))
         })?;
-        let rate = Rate { times, within, rule: format!("{}{path}", table.cluster) };
+        let rate = RateLimit { max_actions, period, rule: format!("{}{path}", table.cluster) };
         require.get_or_insert_default().rates.insert(rate);
     }
     if allow.is_none() && deny.is_empty() && require.is_none() {
-        return Err(Error::value(
-            format!("policy of `{path}`"),
-            "it says nothing; write allow, deny, require or rate",
-        ));
+        let why = "has no effect; write allow, deny, require or rate";
+        return invalid(format!("policy of `{path}`"), why);
     }
-    Ok(Rule { cluster: table.cluster, path, allow, deny, require, about })
+    Ok(Rule { cluster: table.cluster, path, allow, deny, require, applies_to })
 }
 
-fn deeds(key: &str, names: &[String]) -> Result<Deeds, Error> {
+fn parse_permissions(key: &str, names: &[String]) -> Result<BTreeSet<Permission>, Error> {
     if names.iter().any(|name| name == "*") {
-        return Ok(Deeds::Any);
+        return Ok(Permission::all().collect());
     }
-    let deed = |name: &String| {
-        Deed::named(name).ok_or_else(|| {
-            let known: Vec<_> = Deed::all().map(Deed::name).collect();
-            Error::value(key, format!("`{name}` is nothing that is done; write one of {}", known.join(", ")))
+    let parse = |name: &String| {
+        Permission::from_name(name).ok_or_else(|| {
+            let known: Vec<_> = Permission::all().map(Permission::name).collect();
+            Error::value(key, format!("`{name}` is not valid; write {}", known.join(", ")))
         })
     };
-    Ok(Deeds::These(names.iter().map(deed).collect::<Result<BTreeSet<_>, _>>()?))
+    names.iter().map(parse).collect()
 }
 
-fn demands(key: &str, require: Require) -> Result<Demands, Error> {
+fn parse_requirements(key: &str, require: RequireTable, mode: AuthMode) -> Result<Requirements, Error> {
     if require.approvals > 1 {
-        return Err(Error::value(key, "`approvals` is 0 or 1"));
+        return invalid(key, "`approvals` must be 0 or 1");
     }
-    let step_up = match &require.step_up {
-        None => None,
-        Some(text) => {
-            Some(duration(text).filter(|time| *time >= Duration::from_secs(10)).ok_or_else(|| {
-                Error::value(key, format!("`step_up` is a time of at least 10s, as 5m; `{text}` is not"))
-            })?)
-        }
+    if require.approvals > 0 && mode == AuthMode::None {
+        let why = "`approvals` is impossible if `auth.mode` is none, because there are no other users";
+        return invalid(key, why);
+    }
+    let parse_step_up = |text: String| {
+        let time = parse_duration(&text).filter(|time| *time >= Duration::from_secs(10));
+        time.ok_or_else(|| {
+            Error::value(key, format!("`step_up` must be a time of at least 10s, such as 5m, not `{text}`"))
+        })
     };
-    if require.ticket.as_ref().is_some_and(|ticket| ticket.is_empty() || ticket.len() > 100) {
-        return Err(Error::value(key, "`ticket` is a pattern as INC-*"));
+    let step_up = require.step_up.map(parse_step_up).transpose()?;
+    if step_up.is_some() && matches!(mode, AuthMode::None | AuthMode::Proxy) {
+        let why =
+            format!("`step_up` is impossible if `auth.mode` is {mode}, because users cannot sign in again");
+        return invalid(key, why);
     }
-    Ok(Demands {
+    if require.ticket.as_ref().is_some_and(|ticket| ticket.is_empty() || ticket.len() > 100) {
+        return invalid(key, "`ticket` must be a pattern such as INC-*");
+    }
+    Ok(Requirements {
         reason: require.reason,
         tickets: require.ticket.into_iter().collect(),
         approvals: require.approvals,
-        typed: require.typed,
+        typed_confirmation: require.typed,
         step_up,
         rates: BTreeSet::new(),
     })
 }
 
-/// Reads `3/10m/user`.
-fn rate(text: &str) -> Option<(u32, Duration)> {
-    let mut parts = text.split('/');
-    let times = parts.next()?.parse().ok().filter(|times| (1..=10_000).contains(times))?;
-    let within = duration(parts.next()?)?;
-    (parts.next() == Some("user") && parts.next().is_none()).then_some((times, within))
-}
-
-/// Reads `90s`, `10m` or `2h`, from a second to a day.
-pub(super) fn duration(text: &str) -> Option<Duration> {
-    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let seconds = match unit {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3_600,
-        _ => return None,
-    };
-    let seconds = number.parse::<u64>().ok()?.checked_mul(seconds)?;
-    (1..=86_400).contains(&seconds).then(|| Duration::from_secs(seconds))
+/// Parses a rate such as `3/10m/user`.
+fn parse_rate(text: &str) -> Option<(u32, Duration)> {
+    let [max_actions, period, "user"] = text.split('/').collect::<Vec<_>>()[..] else { return None };
+    let max_actions = max_actions.parse().ok().filter(|max| (1..=10_000).contains(max))?;
+    Some((max_actions, parse_duration(period)?))
 }
 
 #[cfg(test)]
@@ -198,30 +161,29 @@ pub(crate) mod tests {
     #[serde(deny_unknown_fields)]
     struct Tables {
         #[serde(default)]
-        policy: Vec<Table>,
+        policy: Vec<PolicyTable>,
         #[serde(default)]
         mask: Vec<MaskTable>,
     }
 
-    /// The policy of a text.
     pub(crate) fn policy(toml: &str) -> Policy {
         read(toml).unwrap()
     }
 
     fn read(toml: &str) -> Result<Policy, String> {
         let tables: Tables = toml::from_str(toml).map_err(|error| error.to_string())?;
-        super::policy(tables.policy, tables.mask).map_err(|error| error.to_string())
+        super::parse_policy(tables.policy, tables.mask, AuthMode::Static).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn a_mistake_names_its_key() {
+    fn errors_name_the_key() {
         for (toml, says) in [
             ("[[policy]]\npath = 'a'\ndeny = { viewer = ['view'] }", "policy.path"),
-            ("[[policy]]\npath = '/a'", "says nothing"),
+            ("[[policy]]\npath = '/a'", "has no effect"),
             ("[[policy]]\npath = '/a'\ndeny = { viewer = ['look'] }", "policy.deny of `/a`"),
             ("[[policy]]\npath = '/a'\ndeny = { king = ['view'] }", "king"),
             ("[[policy]]\npath = '/a'\nallow = { viewer = ['release'] }", "policy.allow of `/a`"),
-            ("[[policy]]\npath = '/a'\nallow = { operator = ['view'] }", "`view` needs no rule"),
+            ("[[policy]]\npath = '/a'\nallow = { operator = ['view'] }", "`view` is always allowed"),
             ("[[policy]]\npath = '/a'\nrequire = { approvals = 2 }", "approvals"),
             ("[[policy]]\npath = '/a'\nrequire = { step_up = '5' }", "step_up"),
             ("[[policy]]\npath = '/a'\nrequire = { tikcet = 'x' }", "tikcet"),
@@ -234,15 +196,25 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn times_and_rates_are_read() {
-        assert_eq!(duration("90s"), Some(Duration::from_secs(90)));
-        assert_eq!(duration("2h"), Some(Duration::from_secs(7_200)));
-        for wrong in ["", "m", "0m", "5", "-5m", "25h", "99999999999999999999h", "5µ"] {
-            assert_eq!(duration(wrong), None, "{wrong}");
+    fn requirements_must_be_possible_in_the_auth_mode() {
+        for require in ["approvals = 1", "step_up = '5m'"] {
+            let toml = format!("[[policy]]\npath = '/a'\nrequire = {{ {require} }}");
+            let tables: Tables = toml::from_str(&toml).unwrap();
+            let error = parse_policy(tables.policy, tables.mask, AuthMode::None).unwrap_err().to_string();
+            assert!(error.contains("policy.require of `/a`") && error.contains("is impossible"), "{error}");
         }
-        assert_eq!(rate("3/10m/user"), Some((3, Duration::from_secs(600))));
-        for wrong in ["3/10m", "0/10m/user", "3/10m/user/x", "/10m/user", "3//user", "3/10m/all"] {
-            assert_eq!(rate(wrong), None, "{wrong}");
+    }
+
+    #[test]
+    fn durations_and_rates_are_parsed() {
+        assert_eq!(parse_duration("90s"), Some(Duration::from_secs(90)));
+        assert_eq!(parse_duration("2h"), Some(Duration::from_secs(7_200)));
+        for invalid in ["", "m", "0m", "5", "-5m", "25h", "99999999999999999999h", "5µ"] {
+            assert_eq!(parse_duration(invalid), None, "{invalid}");
+        }
+        assert_eq!(parse_rate("3/10m/user"), Some((3, Duration::from_secs(600))));
+        for invalid in ["3/10m", "0/10m/user", "3/10m/user/x", "/10m/user", "3//user", "3/10m/all"] {
+            assert_eq!(parse_rate(invalid), None, "{invalid}");
         }
     }
 }

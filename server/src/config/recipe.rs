@@ -1,42 +1,39 @@
-//! Declared recipes: layouts of an organisation's own, as `[[recipe]]` tables.
+//! Reads `[[recipe]]`, in the configuration and in the file of saved recipes.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use zooscope_model::{Declarations, Declared};
+use zooscope_model::{Declarations, Declared, DeclaredError};
 use zooscope_protocol::Declaration;
 
 use super::Error;
 
-/// A text of nothing but recipes: the file of those that are kept at run time.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Tables {
+struct RecipeFile {
     #[serde(default)]
     recipe: Vec<Declaration>,
 }
 
-/// Checks the recipes of a configuration.
-pub(super) fn recipes(tables: Vec<Declaration>) -> Result<Arc<Declarations>, Error> {
+pub(super) fn parse_recipes(tables: Vec<Declaration>) -> Result<Arc<Declarations>, Error> {
     let all = tables.into_iter().try_fold(Declarations::default(), |declarations, table| {
         let name = table.name.clone();
-        let wrong = |error: zooscope_model::DeclaredError| match error.key() {
+        let invalid = |error: DeclaredError| match error.key() {
             "name" => Error::value("recipe.name", format!("`{name}`: {error}")),
             key => Error::value(format!("recipe.{name}.{key}"), error.to_string()),
         };
-        Declared::new(table).and_then(|declared| declarations.with(declared)).map_err(wrong)
+        Declared::new(table).and_then(|declared| declarations.with(declared)).map_err(invalid)
     })?;
     Ok(Arc::new(all))
 }
 
-/// Recipes as they are written in a configuration.
 pub(crate) fn to_toml(recipes: Vec<Declaration>) -> Result<String, toml::ser::Error> {
-    toml::to_string(&Tables { recipe: recipes })
+    toml::to_string(&RecipeFile { recipe: recipes })
 }
 
-/// Reads a text of nothing but recipes.
+/// Parses a file that contains only recipes.
 pub(crate) fn from_toml(text: &str) -> Result<Vec<Declaration>, toml::de::Error> {
-    toml::from_str::<Tables>(text).map(|tables| tables.recipe)
+    toml::from_str::<RecipeFile>(text).map(|file| file.recipe)
 }
 
 #[cfg(test)]
@@ -44,11 +41,11 @@ mod tests {
     use super::*;
 
     fn checked(toml: &str) -> Result<Arc<Declarations>, String> {
-        recipes(from_toml(toml).map_err(|error| error.to_string())?).map_err(|error| error.to_string())
+        parse_recipes(from_toml(toml).map_err(|error| error.to_string())?).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn a_mistake_names_the_recipe_and_its_key() {
+    fn errors_name_the_recipe_and_key() {
         let right =
             "[[recipe]]\nname = 'orders'\npath = '/app/*'\nkind = 'mutex'\nmembers = 'n-(?<sequence>\\d+)'\n";
         assert_eq!(checked(right).unwrap().iter().count(), 1);
@@ -78,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn recipes_survive_a_toml_round_trip() {
         let text = "[[recipe]]\nname = 'orders'\npath = '/app/*'\nkind = 'semaphore'\nmembers = 'n-(?<sequence>\\d+)'\ncapacity = 3\n\
                     identity = { json = '/owner' }\n\n[[recipe]]\nname = 'b'\npath = '/b'\nkind = 'mutex'\nmembers = \"it's \\\"so\\\"\"\n";
         let read = from_toml(text).unwrap();

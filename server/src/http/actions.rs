@@ -1,4 +1,4 @@
-//! Plans and their execution.
+//! Plans, their execution, permissions, and the freeze that stops all actions.
 
 use std::collections::BTreeSet;
 
@@ -7,98 +7,108 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use zooscope_protocol::Action;
-use zooscope_protocol::action::Executed;
-use zooscope_protocol::api::{self, DeedBody, Execute, MayBody, PlanBody, Waiting};
+use zooscope_protocol::api::{
+    ApprovalRequired, ExecuteRequest, FreezeBody, PermissionBody, PermissionsBody, PlanBody, UserBody,
+};
+use zooscope_protocol::{Action, RefusalCode};
 
-use super::Problem;
-use super::extract::{At, Body, Cluster, Query, path};
-use crate::actions::Refused;
-use crate::app::App;
-use crate::auth::policy::Demands;
-use crate::auth::{Deed, Principal};
+use super::extractors::{Body, MAX_LONG_BODY_BYTES, PathQuery, Query, parse_path};
+use super::{Problem, health};
+use crate::actions::ExecuteError;
+use crate::app::{App, ClusterContext};
+use crate::auth::{Permission, Principal};
+use crate::telemetry::error_chain;
 
-/// Plans an action.
 pub(super) async fn plan(
-    State(app): State<App>,
-    Cluster(watched): Cluster,
-    who: Principal,
-    Body(action): Body<Action>,
+    context: ClusterContext,
+    Body(action): Body<Action, MAX_LONG_BODY_BYTES>,
 ) -> Result<Json<PlanBody>, Problem> {
-    let (mut plan, demands) = app.actions.plan(&app, &watched, &action, &who).await?;
-    app.authority.sight(&who, &watched.cluster.name).plan(&watched.mirror.current(), &mut plan);
-    Ok(Json(PlanBody { plan, demands: told(&demands) }))
+    Ok(Json(context.plan(&action).await?))
 }
 
-/// The digest in the address.
+/// `{digest}`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Digest {
     pub(super) digest: String,
 }
 
-/// Executes a plan. It runs on when the browser goes away in the middle.
+/// Executes a plan. The execution continues if the client disconnects.
 pub(super) async fn execute(
-    State(app): State<App>,
-    Cluster(watched): Cluster,
+    context: ClusterContext,
     Path(Digest { digest }): Path<Digest>,
-    who: Principal,
-    Body(request): Body<Execute>,
+    Body(request): Body<ExecuteRequest>,
 ) -> Result<Response, Problem> {
-    let sight = app.authority.sight(&who, &watched.cluster.name);
-    let (own, mirror) = (app.clone(), watched.mirror.clone());
-    let running =
-        app.tasks.spawn(async move { own.actions.execute(&own, &watched, &digest, request, &who).await });
-    match running.await {
-        Ok(Ok(executed)) => Ok(Json::<Executed>(executed).into_response()),
-        Ok(Err(Refused::Waits(mut approval))) => {
-            sight.plan(&mirror.current(), &mut approval.plan);
-            Ok((StatusCode::ACCEPTED, Json(Waiting { approval: *approval })).into_response())
+    let tasks = context.app.tasks.clone();
+    match tasks.spawn(async move { context.execute(&digest, &request).await }).await {
+        Ok(Ok(result)) => Ok(Json(result).into_response()),
+        Ok(Err(ExecuteError::AwaitsApproval(approval))) => {
+            Ok((StatusCode::ACCEPTED, Json(ApprovalRequired { approval: *approval })).into_response())
         }
-        Ok(Err(Refused::Because(refusal))) => Err(refusal.into()),
-        Ok(Err(Refused::PlanChanged(mut plan))) => {
-            sight.plan(&mirror.current(), &mut plan);
-            Err(Problem::plan_changed(*plan))
-        }
+        Ok(Err(ExecuteError::Refused(refusal))) => Err(refusal.into()),
+        Ok(Err(ExecuteError::PlanChanged(plan))) => Err(Problem::plan_changed(*plan)),
         Err(error) => {
-            tracing::error!(%error, "an execution ended without an answer");
+            tracing::error!(%error, "an execution failed unexpectedly");
             Err(Problem::internal())
         }
     }
 }
 
-/// What is demanded, as the answer tells it.
-pub(super) fn told(demands: &Demands) -> api::Demands {
-    api::Demands {
-        reason: demands.reason,
-        tickets: demands.tickets.iter().cloned().collect(),
-        approvals: demands.approvals,
-        typed: demands.typed,
-        step_up_ms: demands.step_up.map(|within| u64::try_from(within.as_millis()).unwrap_or(u64::MAX)),
-    }
-}
-
-/// What the asker may do at a path.
-pub(super) async fn may(
-    State(app): State<App>,
-    Cluster(watched): Cluster,
-    who: Principal,
-    Query(At { path: text }): Query<At>,
-) -> Result<Json<MayBody>, Problem> {
-    let path = path(&text)?;
-    let cluster = &watched.cluster.name;
-    let is_hidden = !path.is_root() && !app.authority.sight(&who, cluster).sees(&path);
-    let deeds = Deed::all().map(|deed| {
-        // The reason would quote the rule that hides the path. Without a path only the role counts, as for a path that no
-        // rule is about. Actions are refused without a quote.
-        let paths =
-            if is_hidden && !deed.writes() { BTreeSet::new() } else { BTreeSet::from([path.clone()]) };
-        let allowed = app.authority.allowed(&who, &BTreeSet::from([deed]), &paths, cluster);
-        DeedBody {
-            deed: deed.name().to_owned(),
-            allowed: allowed.is_ok(),
-            demands: allowed.as_ref().map(told).unwrap_or_default(),
-            because: allowed.err().map(|refusal| refusal.detail),
+/// What the caller may do at a path.
+pub(super) async fn permissions(
+    context: ClusterContext,
+    Query(PathQuery { path: text }): Query<PathQuery>,
+) -> Result<Json<PermissionsBody>, Problem> {
+    let (path, name) = (parse_path(&text)?, context.name());
+    let (authorizer, principal) = (&context.app.authorizer, &context.principal);
+    let is_hidden = !path.is_root() && !authorizer.visibility(principal, name).can_see(&path);
+    let permissions = Permission::all().map(|permission| {
+        // The refusal would quote the rule that hides the path. Check a hidden path as if no rule applied to it.
+        let is_quoted = is_hidden && !permission.writes();
+        let paths = if is_quoted { BTreeSet::new() } else { BTreeSet::from([path.clone()]) };
+        let check = authorizer.check(principal, &BTreeSet::from([permission]), &paths, name);
+        PermissionBody {
+            permission: permission.name().to_owned(),
+            allowed: check.is_ok(),
+            because: check.as_ref().err().map(|refusal| refusal.detail.clone()),
+            requirements: check.map(Into::into).unwrap_or_default(),
         }
     });
-    Ok(Json(MayBody { deeds: deeds.collect(), path }))
+    Ok(Json(PermissionsBody { permissions: permissions.collect(), path }))
+}
+
+/// Freezes or unfreezes all actions.
+pub(super) async fn freeze(
+    State(app): State<App>,
+    principal: Principal,
+    Body(FreezeBody { on, reason }): Body<FreezeBody>,
+) -> Result<Json<UserBody>, Problem> {
+    let reason = reason.trim().to_owned();
+    if !(3..=500).contains(&reason.chars().count()) {
+        return Err(Problem::new(RefusalCode::NoReason, "give a `reason` of 3 to 500 characters"));
+    }
+    let (permission, verb) =
+        if on { (Permission::Freeze, "freeze") } else { (Permission::Unfreeze, "unfreeze") };
+    let _permit = app.authorize_change(&principal, permission, "freeze", &reason).await?;
+    let event =
+        app.audit.record_event_intent(&principal, "freeze", format!("{verb} all actions: {reason}")).await;
+    // A full disk must not prevent a freeze, only its end.
+    let event = match event {
+        Ok(event) => Some(event),
+        Err(_) if on => None,
+        Err(refusal) => return Err(refusal.into()),
+    };
+    let (own, by) = (app.clone(), on.then(|| principal.name.clone()));
+    let saved = tokio::task::spawn_blocking(move || own.authorizer.freeze.set(by, &reason)).await;
+    let error = match saved {
+        Ok(saved) => saved.err().map(|error| error_chain(&error)),
+        Err(error) => Some(error_chain(&error)),
+    };
+    if let Some(event) = event {
+        app.audit.record_event_outcome(event, error.clone()).await;
+    }
+    if let Some(error) = error {
+        tracing::error!(error, "cannot unfreeze actions");
+        return Err(Problem::internal());
+    }
+    Ok(health::current_session(State(app), principal).await)
 }

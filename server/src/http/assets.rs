@@ -1,5 +1,5 @@
-//! The site: files that the bundler made, within the binary. Their names carry a hash of their content, so a browser keeps
-//! them for ever; the page itself is asked for anew each time.
+//! The files of the site, which are embedded in the binary. Browsers cache them forever, because their names contain a hash of their
+//! content. Only the page itself is requested each time.
 
 use std::borrow::Cow;
 
@@ -8,27 +8,24 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{Html, IntoResponse, Response};
 use rust_embed::RustEmbed;
 
-/// What `make site` leaves. A build without it serves a page that says so.
+/// The output of `make site`.
 #[derive(RustEmbed)]
 #[folder = "../target/site"]
 #[allow_missing = true]
 struct Site;
 
 const PAGE: &str = "index.html";
-const NO_SITE: &str = "<!doctype html><title>Zooscope</title><p>This build has no site in it: run <code>make site</code>, then build \
+const NO_SITE: &str = "<!doctype html><title>Zooscope</title><p>This build does not contain the site. Run <code>make site</code>, then build \
      the server again. The API works: <a href=\"/api/v1/clusters\">/api/v1/clusters</a>.";
 
-/// Answers with a file, or with the page for every address that one of its screens may have.
+/// Serves a file, or the page for all paths that its router handles.
 pub(super) async fn asset(uri: Uri, headers: HeaderMap) -> Response {
     let path = uri.path().trim_start_matches('/');
-    let screen = path.is_empty() || path == PAGE || path == "login" || path.starts_with("c/");
-    if screen {
-        return match file(PAGE, &headers) {
-            Some(response) => response,
-            None => Html(NO_SITE).into_response(),
-        };
+    let is_page = path.is_empty() || path == PAGE || path == "login" || path.starts_with("c/");
+    if is_page {
+        return file(PAGE, &headers).unwrap_or_else(|| Html(NO_SITE).into_response());
     }
-    file(path, &headers).unwrap_or_else(|| (StatusCode::NOT_FOUND, "There is no such page.").into_response())
+    file(path, &headers).unwrap_or_else(|| (StatusCode::NOT_FOUND, "Page not found.").into_response())
 }
 
 fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
@@ -46,20 +43,19 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
             headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let (encoding, body) = encoded(path, accepted).unwrap_or((None, original.data));
         let mut response = shared(body).into_response();
-        let kind = mime_guess::from_path(path).first_or_octet_stream();
-        if let Ok(kind) = HeaderValue::from_str(kind.as_ref()) {
-            response.headers_mut().insert(header::CONTENT_TYPE, kind);
+        if let Ok(media_type) = HeaderValue::from_str(original.metadata.mimetype()) {
+            response.headers_mut().insert(header::CONTENT_TYPE, media_type);
         }
         if let Some(encoding) = encoding {
             response.headers_mut().insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding));
         }
         response
     };
-    let kept = response.headers_mut();
-    kept.insert(header::CACHE_CONTROL, HeaderValue::from_static(cache));
-    kept.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
+    let headers = response.headers_mut();
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(cache));
+    headers.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
     if let Ok(etag) = HeaderValue::from_str(&etag) {
-        kept.insert(header::ETAG, etag);
+        headers.insert(header::ETAG, etag);
     }
     Some(response)
 }

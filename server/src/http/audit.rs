@@ -1,36 +1,30 @@
-//! The audit log: page by page, one action whole, and as a file to take away.
+//! The audit log.
 
-mod file;
+mod export;
 
 use std::collections::BTreeSet;
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::{Path, State};
-use axum::response::Response;
-use futures::TryStreamExt as _;
 use serde::Deserialize;
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage};
 use zooscope_protocol::{Bytes, RefusalCode, Timestamp};
 
-use super::extract::{Query, limit, path};
-use super::{Problem, download};
-use crate::actions::{AuditError, Filter};
+use super::Problem;
+use super::extractors::{Query, parse_limit, parse_path};
 use crate::app::App;
-use crate::auth::{Deed, Principal, everywhere};
-use crate::clock;
-use crate::telemetry::chain;
-use file::Format;
+use crate::audit::{AuditError, Filter};
+use crate::auth::{Permission, Principal, root_scope};
+use crate::telemetry::error_chain;
+pub(super) use export::export;
 
-/// The longest text of a filter, in characters.
-const MAX_TEXT: usize = 200;
-/// How many kinds one filter may name.
+const MAX_FILTER_CHARS: usize = 200;
 const MAX_KINDS: usize = 32;
 
-/// What of the log is asked for.
+/// The filters of the log.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(super) struct Asked {
+pub(super) struct AuditQuery {
     after: Option<u64>,
     limit: Option<u32>,
     who: Option<String>,
@@ -41,153 +35,116 @@ pub(super) struct Asked {
     from: Option<Timestamp>,
     to: Option<Timestamp>,
     q: Option<String>,
-    each: Option<Each>,
-    format: Option<Format>,
+    each: Option<Granularity>,
+    format: Option<export::Format>,
 }
 
-/// What one line of the answer stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Each {
-    /// A line of the log.
+enum Granularity {
+    /// All entries.
     Line,
-    /// An action: its newest line.
+    /// The newest entry of each action.
     Action,
 }
 
-/// The lines that the filters let through, the newest first.
+/// A page of entries, the newest first.
 pub(super) async fn page(
     State(app): State<App>,
-    who: Principal,
-    Query(asked): Query<Asked>,
+    principal: Principal,
+    Query(query): Query<AuditQuery>,
 ) -> Result<Json<AuditPage>, Problem> {
-    if asked.format.is_some() {
-        return Err(wrong("`format` is for /api/v1/audit/export; a page is JSON"));
+    if query.format.is_some() {
+        return Err(bad_request("`format` is only valid for /api/v1/audit/export"));
     }
-    let limit = limit(asked.limit, 100)?;
-    let page = app.actions.audit().page(filter(own(&app, &who), asked)?, limit).await;
-    let mut page = page.map_err(|error| failed(&error))?;
-    page.items.iter_mut().for_each(|entry| veil(&app, &who, entry));
+    let limit = parse_limit(query.limit, 100)?;
+    let filter = parse_filter(own_subject(&app, &principal), query)?;
+    let mut page = app.audit.page(filter, limit).await.map_err(|error| read_error(&error))?;
+    page.items.iter_mut().for_each(|entry| redact(&app, &principal, entry));
     Ok(Json(page))
 }
 
-/// The id in the address.
-#[derive(Debug, Deserialize)]
-pub(super) struct Named {
-    id: String,
-}
-
-/// One action with everything that is known of it.
+/// One action with all its entries and snapshots.
 pub(super) async fn action(
     State(app): State<App>,
-    who: Principal,
-    Path(Named { id }): Path<Named>,
+    principal: Principal,
+    Path(id): Path<String>,
 ) -> Result<Json<AuditAction>, Problem> {
-    let none = || Problem::new(RefusalCode::NotFound, "the audit log has no action of this id");
+    let not_found = || Problem::new(RefusalCode::NotFound, "the audit log has no action with this id");
     if id.len() > 64 {
-        return Err(none());
+        return Err(not_found());
     }
-    let action = app.actions.audit().action(&id).await.map_err(|error| failed(&error))?;
-    let own = own(&app, &who);
-    let may = |action: &AuditAction| {
-        own.as_deref().is_none_or(|own| action.lines.iter().all(|line| line.subject == own))
-    };
-    let mut action = action.filter(may).ok_or_else(none)?;
-    let policy = app.authority.policy();
-    for line in &mut action.lines {
-        veil(&app, &who, line);
+    let mut action =
+        app.audit.action(&id).await.map_err(|error| read_error(&error))?.ok_or_else(not_found)?;
+    if let Some(own) = own_subject(&app, &principal)
+        && action.lines.iter().any(|entry| entry.subject != own)
+    {
+        return Err(not_found());
     }
-    let cluster = action.lines.first().map(|line| line.cluster.clone()).unwrap_or_default();
-    action.images.retain(|image| policy.shows(who.role, &cluster, &image.path));
-    for image in &mut action.images {
-        if !policy.shows_data(who.role, &cluster, &image.path) {
-            (image.data, image.masked) = (Bytes::default(), true);
+    action.lines.iter_mut().for_each(|entry| redact(&app, &principal, entry));
+    let cluster = action.lines.first().map(|entry| entry.cluster.clone()).unwrap_or_default();
+    let visibility = app.authorizer.visibility(&principal, &cluster);
+    action.snapshots.retain(|snapshot| visibility.can_see(&snapshot.path));
+    for snapshot in &mut action.snapshots {
+        if !visibility.can_see_data(&snapshot.path) {
+            (snapshot.data, snapshot.masked) = (Bytes::default(), true);
         }
     }
     Ok(Json(action))
 }
 
-/// Takes the plan out of a line for whoever does not see everything: it names contenders as they name themselves in their data.
-fn veil(app: &App, who: &Principal, entry: &mut AuditEntry) {
-    if !app.authority.policy().shows_all(who.role) {
+/// Plans name clients by the data of their znodes, so only unrestricted users see them.
+fn redact(app: &App, principal: &Principal, entry: &mut AuditEntry) {
+    if !app.authorizer.policy().is_unrestricted(principal.role) {
         entry.plan = None;
     }
 }
 
-/// Everything that the filters let through, as a file. It is read and sent page by page, and breaks off where the log cannot be
-/// read any more: a file that came whole is whole.
-pub(super) async fn export(
-    State(app): State<App>,
-    who: Principal,
-    Query(asked): Query<Asked>,
-) -> Result<Response, Problem> {
-    if asked.after.is_some() || asked.limit.is_some() {
-        return Err(wrong(
-            "an export has no `after` and no `limit`: it is everything that the filters let through",
-        ));
-    }
-    let format = asked.format.ok_or_else(|| wrong("`format` is csv, json or ndjson"))?;
-    let audit = app.actions.audit().clone();
-    let (filter, own) = (filter(own(&app, &who), asked)?, app.clone());
-    let chunks = file::chunks(audit, filter, format, move |entry| veil(&own, &who, entry));
-    // The first is read before the answer begins, so that a log that cannot be read is a problem and not a broken file.
-    let mut chunks = Box::pin(chunks);
-    let first = chunks.try_next().await.map_err(|error| failed(&error))?;
-    let rest = chunks.inspect_err(|error| {
-        tracing::error!(error = %chain(error), "an export of the audit log broke off");
-    });
-    let first = futures::stream::iter(first.map(Ok));
-    let name: String = clock::now().to_string().chars().filter(char::is_ascii_alphanumeric).collect();
-    let name = format!("zooscope-audit-{name}.{}", format.extension());
-    let body = Body::from_stream(futures::StreamExt::chain(first, rest));
-    Ok(download::file(&name, format.media_type(), body))
+/// The subject whose entries the caller may read; `None` for all.
+fn own_subject(app: &App, principal: &Principal) -> Option<String> {
+    let all = app.authorizer.check(principal, &BTreeSet::from([Permission::ReadAudit]), &root_scope(), "*");
+    all.is_err().then(|| principal.subject.clone())
 }
 
-/// Whose lines alone somebody may read: an administrator reads all, everybody else what they did themselves.
-fn own(app: &App, who: &Principal) -> Option<String> {
-    let all = app.authority.allowed(who, &BTreeSet::from([Deed::ReadAudit]), &everywhere(), "*");
-    all.is_err().then(|| who.subject.clone())
-}
-
-fn filter(subject: Option<String>, asked: Asked) -> Result<Filter, Problem> {
-    let text = |key: &str, given: Option<String>| match given {
-        Some(text) if text.chars().count() > MAX_TEXT => {
-            Err(wrong(&format!("`{key}` has at most {MAX_TEXT} characters")))
+fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Problem> {
+    let text = |key: &str, value: Option<String>| match value {
+        Some(text) if text.chars().count() > MAX_FILTER_CHARS => {
+            Err(bad_request(&format!("`{key}` has at most {MAX_FILTER_CHARS} characters")))
         }
-        given => Ok(given.filter(|text| !text.is_empty())),
+        value => Ok(value.filter(|text| !text.is_empty())),
     };
     let kinds: Vec<String> =
-        text("kind", asked.kind)?.iter().flat_map(|kinds| kinds.split(',')).map(str::to_owned).collect();
-    let is_word =
+        text("kind", query.kind)?.iter().flat_map(|kinds| kinds.split(',')).map(str::to_owned).collect();
+    let is_kind =
         |text: &String| !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || c == '_');
-    if kinds.len() > MAX_KINDS || !kinds.iter().all(is_word) {
-        return Err(wrong("`kind` is the kind of an entry, or several with commas, as release,requeue"));
+    if kinds.len() > MAX_KINDS || !kinds.iter().all(is_kind) {
+        return Err(bad_request("`kind` must be one or more kinds of entries, for example release,requeue"));
     }
-    let outcome = text("outcome", asked.outcome)?;
-    let known = ["done", "refused", "unknown", "denied", Filter::OPEN];
+    let outcome = text("outcome", query.outcome)?;
+    let known = ["done", "refused", "unknown", "denied", Filter::OPEN_OUTCOME];
     if outcome.as_ref().is_some_and(|outcome| !known.contains(&outcome.as_str())) {
-        return Err(wrong("`outcome` is done, refused, unknown, denied or open"));
+        return Err(bad_request("`outcome` must be done, refused, unknown, denied or open"));
     }
     Ok(Filter {
-        after: asked.after,
+        after: query.after,
         subject,
-        who: text("who", asked.who)?,
+        who: text("who", query.who)?,
         kinds,
-        cluster: text("cluster", asked.cluster)?,
-        path: asked.path.as_deref().filter(|text| !text.is_empty()).map(path).transpose()?,
+        cluster: text("cluster", query.cluster)?,
+        path: query.path.as_deref().filter(|text| !text.is_empty()).map(parse_path).transpose()?,
         outcome,
-        from: asked.from,
-        to: asked.to,
-        text: text("q", asked.q)?,
-        newest: asked.each == Some(Each::Action),
+        from: query.from,
+        to: query.to,
+        text: text("q", query.q)?,
+        newest: query.each == Some(Granularity::Action),
     })
 }
 
-fn wrong(detail: &str) -> Problem {
+fn bad_request(detail: &str) -> Problem {
     Problem::new(RefusalCode::BadRequest, detail)
 }
 
-fn failed(error: &AuditError) -> Problem {
-    tracing::error!(error = %chain(error), "the audit log cannot be read");
-    Problem::new(RefusalCode::NoAudit, "the audit log cannot be read; look at the server's log")
+fn read_error(error: &AuditError) -> Problem {
+    tracing::error!(error = %error_chain(error), "the audit log cannot be read");
+    Problem::new(RefusalCode::NoAudit, "the audit log cannot be read; see the server's log")
 }

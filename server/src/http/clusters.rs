@@ -8,25 +8,24 @@ use zooscope_protocol::RefusalCode;
 use zooscope_protocol::api::{ClusterBody, JournalPage};
 
 use super::Problem;
-use super::extract::{Cluster, Query, limit, path};
-use crate::app::App;
-use crate::auth::{Principal, Sight};
-use crate::{clock, live};
+use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
+use crate::app::{App, ClusterContext};
+use crate::auth::Principal;
+use crate::stream;
 
 /// All clusters, in the order of the configuration.
-pub(super) async fn list(State(app): State<App>) -> Json<Vec<ClusterBody>> {
-    let now = clock::now();
-    let body = |watched: &crate::app::Watched| ClusterBody {
-        info: watched.mirror.current().info.clone(),
-        stale_ms: watched.mirror.stale_ms(now),
+pub(super) async fn list(State(app): State<App>, principal: Principal) -> Json<Vec<ClusterBody>> {
+    let body = |cluster: VisibleCluster| ClusterBody {
+        info: cluster.revision().info().clone(),
+        stale_ms: cluster.stats().stale_ms,
     };
-    Json(app.clusters.iter().map(body).collect())
+    Json(app.visible_clusters(&principal).map(body).collect())
 }
 
 /// `?after=&path=&limit=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Events {
+pub(super) struct EventsQuery {
     #[serde(default)]
     after: u64,
     path: Option<String>,
@@ -35,23 +34,18 @@ pub(super) struct Events {
 
 /// The journal from a number on.
 pub(super) async fn events(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(query): Query<Events>,
+    cluster: VisibleCluster,
+    Query(query): Query<EventsQuery>,
 ) -> Result<Json<JournalPage>, Problem> {
-    let within = query.path.as_deref().map(path).transpose()?;
-    let limit = limit(query.limit, 1_000)?;
-    let mut page = watched.mirror.journal().page(query.after, within.as_ref(), limit);
-    page.events.retain(|event| sight.event(event));
-    Ok(Json(page))
+    let within = query.path.as_deref().map(parse_path).transpose()?;
+    let limit = parse_limit(query.limit, 1_000)?;
+    Ok(Json(cluster.events_after(query.after, within.as_ref(), limit)))
 }
 
 /// The stream, opened at one cluster's address. Its frames name the cluster that they are about, so one stream serves all.
 pub(super) async fn stream(
-    State(app): State<App>,
-    who: Principal,
-    Cluster(_): Cluster,
+    ClusterContext { app, principal, .. }: ClusterContext,
     request: Request,
 ) -> Result<Response, Problem> {
-    live::upgrade(app, who, request).map_err(|why| Problem::new(RefusalCode::BadRequest, why))
+    stream::upgrade(app, principal, request).map_err(|why| Problem::new(RefusalCode::BadRequest, why))
 }

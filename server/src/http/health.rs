@@ -1,56 +1,58 @@
-//! What machines ask about the console itself.
+//! Probes, metrics and the signed-in user.
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use zooscope_protocol::Status;
-use zooscope_protocol::api::SessionBody;
+use zooscope_protocol::api::UserBody;
 
 use super::Problem;
+use super::extractors::accepts;
 use crate::app::App;
 use crate::auth::Principal;
 use crate::{VERSION, metrics};
 
-/// The process answers.
 pub(super) async fn healthz() -> &'static str {
     "ok\n"
 }
 
-/// Every cluster has something to show.
-pub(super) async fn readyz(State(app): State<App>) -> (StatusCode, &'static str) {
-    let scanned = |status| !matches!(status, Status::Connecting | Status::Scanning | Status::Failed);
-    if app.clusters.iter().all(|watched| scanned(watched.mirror.current().info.status)) {
-        (StatusCode::OK, "ready\n")
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
-    }
+/// The console is ready as soon as it answers, because it also works while clusters are down.
+pub(super) async fn readyz(State(app): State<App>) -> String {
+    readiness(app.clusters.iter().map(|cluster| (&*cluster.config.name, cluster.stats().is_connected)))
 }
 
-/// The metrics.
-pub(super) async fn metrics(State(app): State<App>) -> Response {
-    match metrics::text(&app) {
+fn readiness<'a>(clusters: impl Iterator<Item = (&'a str, bool)>) -> String {
+    let disconnected = clusters.filter(|(_, is_connected)| !is_connected);
+    disconnected.fold("ready\n".to_owned(), |body, (name, _)| format!("{body}not connected: {name}\n"))
+}
+
+pub(super) async fn metrics(State(app): State<App>, principal: Principal, headers: HeaderMap) -> Response {
+    match metrics::render(&app, &principal) {
+        Ok(text) if accepts(&headers, "application/openmetrics-text") => {
+            let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+            ([(header::CONTENT_TYPE, content_type)], text).into_response()
+        }
         Ok(text) => {
-            let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-            ([(header::CONTENT_TYPE, kind)], text).into_response()
+            let content_type = "text/plain; version=0.0.4; charset=utf-8";
+            ([(header::CONTENT_TYPE, content_type)], metrics::to_prometheus_format(&text)).into_response()
         }
         Err(error) => {
-            tracing::error!(%error, "the metrics could not be written");
+            tracing::error!(%error, "cannot render the metrics");
             Problem::internal().into_response()
         }
     }
 }
 
-/// Who is asking.
-pub(super) async fn session(State(app): State<App>, who: Principal) -> Json<SessionBody> {
-    let frozen = app.authority.freeze().frozen();
-    Json(SessionBody {
-        approver: who.may_approve(),
-        name: who.name,
-        role: who.role,
-        subject: who.subject,
-        mode: who.mode,
-        proved_ms: who.proved.map(|proved| u64::try_from(proved.elapsed().as_millis()).unwrap_or(u64::MAX)),
+pub(super) async fn current_session(State(app): State<App>, principal: Principal) -> Json<UserBody> {
+    let frozen = app.authorizer.freeze.frozen();
+    let authenticated = principal.authenticated_at;
+    Json(UserBody {
+        approver: principal.can_approve(),
+        name: principal.name,
+        role: principal.role,
+        subject: principal.subject,
+        mode: principal.mode,
+        proved_ms: authenticated.map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
         frozen: frozen.map(|frozen| {
             let unsaved =
                 if frozen.unsaved { " (not saved to disk, so a restart may lift the freeze)" } else { "" };
@@ -59,4 +61,16 @@ pub(super) async fn session(State(app): State<App>, who: Principal) -> Json<Sess
         read_only: app.config.read_only,
         version: VERSION.to_owned(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn readiness_names_disconnected_clusters() {
+        let clusters = [("test", false), ("staging", true), ("prod", false)];
+        assert_eq!(readiness(clusters.into_iter()), "ready\nnot connected: test\nnot connected: prod\n");
+        assert_eq!(readiness(std::iter::empty()), "ready\n");
+    }
 }

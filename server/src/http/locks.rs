@@ -1,99 +1,140 @@
-//! Locks over HTTP.
+//! Locks, and the pages of sorted lists.
 
 use axum::Json;
 use serde::Deserialize;
-use zooscope_model::project;
+use zooscope_model::views::ListPosition;
 use zooscope_protocol::api::{LockBody, Page};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::Deadlock;
-use zooscope_protocol::{RefusalCode, View, ZnodePath};
+use zooscope_protocol::{RefusalCode, Timestamp, View};
 
 use super::Problem;
-use super::extract::{At, Cluster, Query, limit, path};
-use crate::auth::Sight;
+use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit, parse_path};
 use crate::clock;
 
-/// The most holders and waiters that a lock shows in a list.
+/// How many holders and waiters of each lock a list contains.
 const LISTED_MEMBERS: usize = 100;
 
-/// `?q=&sort=&limit=&after=`.
+/// `?q=&sort=&limit=&after=&at=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct List {
+pub(super) struct ListQuery<Sort> {
     #[serde(default)]
-    q: String,
+    pub(super) q: String,
     #[serde(default)]
-    sort: LockSort,
-    limit: Option<u32>,
-    after: Option<String>,
+    pub(super) sort: Sort,
+    pub(super) limit: Option<u32>,
+    pub(super) after: Option<String>,
+    pub(super) at: Option<Timestamp>,
 }
 
-/// A page of locks. `after` is the path of the last lock of the page before; where it is gone, the page begins anew.
+/// A page of locks.
 pub(super) async fn list(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(query): Query<List>,
+    cluster: VisibleCluster,
+    Query(query): Query<ListQuery<LockSort>>,
 ) -> Result<Json<Page<LockBody>>, Problem> {
-    let limit = limit(query.limit, 500)?;
-    let after = query.after.as_deref().map(path).transpose()?;
-    watched.attention.look(&View::Locks { query: String::new(), sort: query.sort, limit: 1 });
-    let revision = watched.mirror.current();
-    let mut paths = project::lock_paths(&revision, &query.q, query.sort);
-    if !sight.is_whole() {
-        paths.retain(|path| {
-            let lock = project::lock(&revision, path, LISTED_MEMBERS);
-            lock.is_some_and(|mut lock| sight.lock(&mut lock) && sight.finds(&lock, &query.q))
-        });
+    let limit = parse_limit(query.limit, 500)?;
+    if query.at.is_none() {
+        cluster.request_session_info(&View::Locks { query: String::new(), sort: query.sort, limit: 1 });
     }
-    let (page, next) = page(&paths, after.as_ref(), limit);
-    let now = clock::now();
-    let items = page.iter().filter_map(|path| {
-        let mut lock = project::lock(&revision, path, LISTED_MEMBERS)?;
-        sight.lock(&mut lock).then_some(lock)
-    });
+    let revision = cluster.revision_at(query.at).await?;
+    let positions = revision.lock_positions(&query.q, query.sort);
+    let (page, next) = page(&positions, query.after.as_deref(), limit)?;
+    let now = query.at.unwrap_or_else(clock::now);
+    let locks = page.iter().filter_map(|(_, path)| revision.lock(path, LISTED_MEMBERS));
     Ok(Json(Page {
-        revision: revision.id,
-        total: paths.len() as u64,
-        items: items.map(|lock| LockBody::at(lock, now)).collect(),
+        revision: revision.id(),
+        total: positions.len() as u64,
+        items: locks.map(|lock| LockBody::at(lock, now)).collect(),
         next,
     }))
 }
 
-/// The part of a list after a path, and the path to go on from.
+/// The part of a list after a cursor, and the cursor for the next page.
+///
+/// A cursor is the last path of the page with its sort key in front, as `-3,-1,0/locks/a`, so that the next page is right even if that lock or
+/// queue is gone. The key is left out in lists that are sorted by path.
 pub(super) fn page<'a>(
-    paths: &'a [ZnodePath],
-    after: Option<&ZnodePath>,
+    positions: &'a [ListPosition],
+    after: Option<&str>,
     limit: usize,
-) -> (&'a [ZnodePath], Option<String>) {
-    let start = after.and_then(|after| paths.iter().position(|path| path == after)).map_or(0, |at| at + 1);
-    let end = paths.len().min(start + limit);
-    let next = paths[start..end].last().filter(|_| end < paths.len());
-    (&paths[start..end], next.map(ToString::to_string))
+) -> Result<(&'a [ListPosition], Option<String>), Problem> {
+    let start = match after {
+        None => 0,
+        Some(cursor) => {
+            let (key, path) = cursor.split_at(cursor.find('/').unwrap_or(0));
+            let path = parse_path(path)?;
+            let key: Vec<i64> = key.split(',').filter_map(|number| number.parse().ok()).collect();
+            let known = || positions.iter().find(|(_, its)| *its == path).map_or([0; 3], |(key, _)| *key);
+            let last = (key.try_into().unwrap_or_else(|_| known()), path);
+            positions.partition_point(|position| *position <= last)
+        }
+    };
+    let end = positions.len().min(start + limit);
+    let next = positions[start..end].last().filter(|_| end < positions.len()).map(|(key, path)| match key {
+        [0, 0, 0] => path.to_string(),
+        [first, second, third] => format!("{first},{second},{third}{path}"),
+    });
+    Ok((&positions[start..end], next))
+}
+
+/// `?path=&at=`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LockQuery {
+    path: String,
+    at: Option<Timestamp>,
 }
 
 /// One lock with all its members.
-pub(super) async fn at(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(At { path: text }): Query<At>,
+pub(super) async fn get(
+    cluster: VisibleCluster,
+    Query(LockQuery { path, at }): Query<LockQuery>,
 ) -> Result<Json<LockBody>, Problem> {
-    let path = path(&text)?;
+    let path = parse_path(&path)?;
     let no_lock = || Problem::new(RefusalCode::NoLock, format!("no lock is recognised at `{path}`"));
-    // Servers are not asked for the watches of what is no lock.
-    project::lock(&watched.mirror.current(), &path, 0).filter(|_| sight.sees(&path)).ok_or_else(no_lock)?;
-    let revision = watched.asked(&View::Lock { path: path.clone() }).await;
-    let mut lock = project::lock(&revision, &path, usize::MAX).ok_or_else(no_lock)?;
-    sight.lock(&mut lock);
-    let because = Some(project::lock_because(&revision, &path));
-    let (mut ladders, mut cures) = project::ladders(&revision, &path);
-    sight.rungs(&mut ladders, &mut cures);
-    let (ladders, cures) = (Some(ladders), Some(cures));
-    Ok(Json(LockBody { because, ladders, cures, ..LockBody::at(lock, clock::now()) }))
+    // Don't query watches unless the path is a lock.
+    cluster.revision_at(at).await?.lock(&path, 0).ok_or_else(no_lock)?;
+    let revision = cluster.revision_for(&View::Lock { path: path.clone() }, at).await?;
+    let lock = revision.lock(&path, usize::MAX).ok_or_else(no_lock)?;
+    let (remedies, cures) = revision.remedies(&path);
+    Ok(Json(LockBody {
+        because: Some(revision.lock_because(&path)),
+        remedies: Some(remedies),
+        cures: Some(cures),
+        ..LockBody::at(lock, at.unwrap_or_else(clock::now))
+    }))
 }
 
 /// The sessions that wait for each other in a circle.
-pub(super) async fn deadlocks(Cluster(watched): Cluster, sight: Sight) -> Json<Vec<Deadlock>> {
-    let mut deadlocks = zooscope_model::deadlocks(&watched.mirror.current());
-    deadlocks.retain_mut(|deadlock| sight.deadlock(deadlock));
-    Json(deadlocks)
+pub(super) async fn deadlocks(
+    cluster: VisibleCluster,
+    Query(TimeQuery { at }): Query<TimeQuery>,
+) -> Result<Json<Vec<Deadlock>>, Problem> {
+    Ok(Json(cluster.revision_at(at).await?.deadlocks()))
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::ZnodePath;
+
+    use super::*;
+
+    #[test]
+    fn page_continues_after_a_deleted_row() {
+        let position = |key, path| ([key, 0, 0], ZnodePath::parse(path).unwrap());
+        for rows in [
+            [position(-9, "/c"), position(-5, "/a"), position(-5, "/d"), position(7, "/b")],
+            [position(0, "/a"), position(0, "/b"), position(0, "/c"), position(0, "/d")],
+        ] {
+            let (first, next) = page(&rows, None, 2).unwrap();
+            assert_eq!(first, &rows[..2]);
+            assert_eq!(page(&rows, next.as_deref(), 2).unwrap(), (&rows[2..], None));
+            let without = [rows[0].clone(), rows[2].clone(), rows[3].clone()];
+            assert_eq!(page(&without, next.as_deref(), 2).unwrap(), (&rows[2..], None));
+            let path = rows[1].1.as_str();
+            assert_eq!(page(&rows, Some(path), 2).unwrap().0, &rows[2..], "a path is a cursor, too");
+        }
+        assert!(page(&[], Some("nowhere"), 2).is_err());
+    }
 }

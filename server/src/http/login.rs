@@ -1,260 +1,306 @@
-//! Signing in and out.
+//! Signing in and out, and the caller's own sign-in sessions.
 
 use std::net::IpAddr;
 
-use axum::Json;
 use axum::extract::rejection::FormRejection;
-use axum::extract::{Form, State};
+use axum::extract::{Form, Path, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
+use axum::{Extension, Json};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 use zooscope_protocol::RefusalCode;
-use zooscope_protocol::access::{Mode, NotIn};
-use zooscope_protocol::api::{Login, LoginOffer, StepUp};
+use zooscope_protocol::api::{LoginMethod, LoginRequest, SignInSession, StepUpRequest};
+use zooscope_protocol::auth::{AuthMode, SignInError};
 
-use super::extract::{Body, Query};
-use super::identify::Asker;
+use super::extractors::{Body, Query};
+use super::middleware::RequestIdentity;
 use super::{Problem, health};
-use crate::actions::By;
 use crate::app::App;
+use crate::audit::Author;
 use crate::auth::oidc::{Callback, Error, Provider};
-use crate::auth::{Principal, gate};
-use crate::telemetry::chain;
+use crate::auth::{Principal, SessionKey, authenticator};
+use crate::telemetry::error_chain;
 
-/// How one signs in here. It says nothing of versions or accounts.
-pub(super) async fn offer(State(app): State<App>) -> Json<LoginOffer> {
-    let mode = app.gate.mode();
-    Json(LoginOffer { mode, start: (mode == Mode::Oidc).then(|| START.to_owned()) })
-}
+const OIDC_START: &str = "/oidc/start";
 
-const START: &str = "/oidc/start";
-
-/// The name of the cookie of a signing in that has begun.
-fn begun(app: &App) -> &'static str {
-    if app.gate.secure() { "__Host-zooscope-oidc" } else { "zooscope-oidc" }
+/// How users sign in here. The answer is public, so it names no versions or accounts.
+pub(super) async fn method(State(app): State<App>) -> Json<LoginMethod> {
+    let mode = app.authenticator.mode;
+    Json(LoginMethod { mode, start: (mode == AuthMode::Oidc).then(|| OIDC_START.to_owned()) })
 }
 
 /// Signs in with a password.
 pub(super) async fn sign_in(
     State(app): State<App>,
-    axum::Extension(asker): axum::Extension<Asker>,
+    Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
     headers: HeaderMap,
-    Body(Login { user, password }): Body<Login>,
+    Body(LoginRequest { user, password }): Body<LoginRequest>,
 ) -> Result<Response, Problem> {
-    let signed = app.gate.sign_in(&user, Zeroizing::new(password), asker.address).await;
-    let who = match signed {
-        Ok(who) => who,
-        Err(refusal) => {
-            tracing::warn!(address = %asker.address, code = ?refusal.code, "somebody was not let in");
-            // What was typed as a name may be a password, so it is not written down.
-            let stranger = By::stranger("unknown", asker.address);
-            app.actions.note_denied(stranger, "login", None, None, refusal.detail.clone()).await;
-            return Err(refusal.into());
+    match app.authenticator.sign_in(&user, Zeroizing::new(password), address).await {
+        Ok(principal) => {
+            record_login(&app, &principal).await;
+            start_session(&app, &headers, principal).await
         }
-    };
-    signed_in(&app, &who).await;
-    begin(&app, &headers, who).await
+        Err(refusal) => {
+            tracing::warn!(%address, code = ?refusal.code, "login failed");
+            // Don't log the name: users sometimes type their password there.
+            let author = Author::unauthenticated("unknown", address);
+            app.audit.record_denial(author, "login", None, None, refusal.detail.clone()).await;
+            Err(refusal.into())
+        }
+    }
 }
 
-/// Writes a login down. Who may look may look while the audit log cannot be written, too; that it cannot is in the log.
-async fn signed_in(app: &App, who: &Principal) {
-    tracing::info!(subject = who.subject, address = %who.address, "somebody signed in");
-    let said = format!("signed in ({})", who.mode);
-    app.actions.note_event(who, "login", said).await.ok();
+/// A login succeeds even if the audit log cannot be written. The server's log reports that.
+async fn record_login(app: &App, principal: &Principal) {
+    tracing::info!(subject = principal.subject, address = %principal.address, "user signed in");
+    app.audit.record_event(principal, "login", format!("signed in ({})", principal.mode)).await.ok();
 }
 
-/// Begins a session; one that the browser had ends.
-async fn begin(app: &App, headers: &HeaderMap, who: Principal) -> Result<Response, Problem> {
-    let (cookie, known) = start(app, headers, who).ok_or_else(|| {
-        let detail = "the configuration was read again while you signed in; sign in again";
-        Problem::new(RefusalCode::BadLogin, detail)
+async fn start_session(app: &App, headers: &HeaderMap, principal: Principal) -> Result<Response, Problem> {
+    let (cookie, principal) = create_session(app, headers, principal).ok_or_else(|| {
+        Problem::new(
+            RefusalCode::BadLogin,
+            "the configuration was reloaded while you signed in; sign in again",
+        )
     })?;
-    let body = health::session(State(app.clone()), known).await;
+    let body = health::current_session(State(app.clone()), principal).await;
     Ok(([(header::SET_COOKIE, cookie)], body).into_response())
 }
 
-/// The cookie of a session that begins, and who they are in it; `None` as [`crate::auth::Gate::begin`] says.
-fn start(app: &App, headers: &HeaderMap, who: Principal) -> Option<(HeaderValue, Principal)> {
-    let address = who.address;
-    let before =
-        gate::cookie(headers, app.gate.cookie()).and_then(|id| app.gate.sessions().find(id, address));
+/// Replaces the browser's session with a new one. Returns its cookie and its principal, or `None` if the configuration was reloaded in the
+/// meantime.
+fn create_session(app: &App, headers: &HeaderMap, principal: Principal) -> Option<(HeaderValue, Principal)> {
+    let (name, address) = (app.authenticator.session_cookie_name(), principal.address);
+    let sessions = &app.authenticator.sessions;
+    let previous = authenticator::cookie_value(headers, name).and_then(|id| sessions.find(id, address));
     let agent = headers.get(header::USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
-    let id = app.gate.begin(who, agent)?;
-    let known = app.gate.sessions().find(&id, address)?;
-    if let Some(key) = before.and_then(|before| before.session) {
-        app.gate.sessions().end(&key);
+    let id = app.authenticator.start_session(principal, agent)?;
+    let principal = sessions.find(&id, address)?;
+    if let Some(key) = previous.and_then(|previous| previous.session) {
+        sessions.end(&key);
     }
-    Some((cookie(app, app.gate.cookie(), &id, "Strict", None), known))
+    Some((cookie(app, name, &id, "Strict", None), principal))
 }
 
 fn cookie(app: &App, name: &str, value: &str, same_site: &str, max_age: Option<u32>) -> HeaderValue {
-    let secure = if app.gate.secure() { "; Secure" } else { "" };
-    let age = max_age.map(|age| format!("; Max-Age={age}")).unwrap_or_default();
-    let text = format!("{name}={value}; Path=/; HttpOnly; SameSite={same_site}{secure}{age}");
-    // Names and values are letters and digits.
+    let secure = if app.authenticator.uses_tls { "; Secure" } else { "" };
+    let max_age = max_age.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();
+    let text = format!("{name}={value}; Path=/; HttpOnly; SameSite={same_site}{secure}{max_age}");
+    // Names and values are letters and digits, so this cannot fail.
     HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static(""))
 }
 
 /// Signs out. Streams of the session end within a second.
 pub(super) async fn sign_out(
     State(app): State<App>,
-    axum::Extension(asker): axum::Extension<Asker>,
+    Extension(identity): Extension<RequestIdentity>,
 ) -> Response {
-    if let Ok(who @ Principal { session: Some(key), subject, .. }) = &asker.who {
-        app.gate.sessions().end(key);
-        tracing::info!(subject, "somebody signed out");
-        app.actions.note_event(who, "login", "signed out".to_owned()).await.ok();
+    if let Ok(principal @ Principal { session: Some(key), subject, .. }) = &identity.principal {
+        app.authenticator.sessions.end(key);
+        tracing::info!(subject, "user signed out");
+        app.audit.record_event(principal, "login", "signed out".to_owned()).await.ok();
     }
-    let gone = cookie(&app, app.gate.cookie(), "", "Strict", Some(0));
-    (StatusCode::NO_CONTENT, [(header::SET_COOKIE, gone)]).into_response()
+    let expired = cookie(&app, app.authenticator.session_cookie_name(), "", "Strict", Some(0));
+    (StatusCode::NO_CONTENT, [(header::SET_COOKIE, expired)]).into_response()
 }
 
-/// Proves again who one is, with the password.
+/// Authenticates a signed-in user again, with the password.
 pub(super) async fn step_up(
     State(app): State<App>,
-    who: Principal,
+    principal: Principal,
     headers: HeaderMap,
-    Body(StepUp { password }): Body<StepUp>,
+    Body(StepUpRequest { password }): Body<StepUpRequest>,
 ) -> Result<Response, Problem> {
-    if who.session.is_none() || who.mode != Mode::Static {
-        let detail = match who.mode {
-            Mode::Oidc => "prove who you are at the provider: GET /oidc/start?again=true",
-            _ => "nobody has a password here",
+    if principal.session.is_none() || principal.mode != AuthMode::Static {
+        let detail = match principal.mode {
+            AuthMode::Oidc => "sign in again at the provider: GET /oidc/start?again=true",
+            _ => "users have no passwords here",
         };
         return Err(Problem::new(RefusalCode::BadRequest, detail));
     }
-    let proved = match app.gate.sign_in(&who.name, Zeroizing::new(password), who.address).await {
-        Ok(proved) => proved,
-        Err(refusal) => {
-            app.actions.note_denied(&who, "login", None, None, refusal.detail.clone()).await;
-            return Err(refusal.into());
+    match app.authenticator.sign_in(&principal.name, Zeroizing::new(password), principal.address).await {
+        Ok(authenticated) => {
+            app.audit.record_event(&principal, "login", "authenticated again".to_owned()).await.ok();
+            start_session(&app, &headers, authenticated).await
         }
-    };
-    app.actions.note_event(&who, "login", "proved again who they are".to_owned()).await.ok();
-    begin(&app, &headers, proved).await
+        Err(refusal) => {
+            app.audit.record_denial(&principal, "login", None, None, refusal.detail.clone()).await;
+            Err(refusal.into())
+        }
+    }
+}
+
+fn oidc_provider(app: &App) -> Result<&Provider, Problem> {
+    let no_provider = || Problem::new(RefusalCode::NotFound, "no OpenID provider is configured");
+    app.authenticator.provider.as_ref().ok_or_else(no_provider)
+}
+
+/// The cookie that ties a login at the provider to the browser that started it.
+fn oidc_cookie_name(app: &App) -> &'static str {
+    if app.authenticator.uses_tls { "__Host-zooscope-oidc" } else { "zooscope-oidc" }
 }
 
 /// `?back=&again=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Begin {
+pub(super) struct StartQuery {
     back: Option<String>,
     #[serde(default)]
     again: bool,
 }
 
-/// Sends the browser to the OpenID provider.
+/// Sends the browser to the OpenID provider. With `again`, a signed-in user must authenticate again.
 pub(super) async fn oidc_start(
     State(app): State<App>,
-    axum::Extension(asker): axum::Extension<Asker>,
-    Query(Begin { back, again }): Query<Begin>,
+    Extension(RequestIdentity { address, principal }): Extension<RequestIdentity>,
+    Query(StartQuery { back, again }): Query<StartQuery>,
 ) -> Result<Response, Problem> {
-    let provider = provider(&app)?;
-    let Ok(again) = again.then(|| asker.who.map(|who| who.subject)).transpose() else {
-        return Ok(to_the_door(NotIn::Ended));
+    let provider = oidc_provider(&app)?;
+    let Ok(step_up_subject) = again.then(|| principal.map(|principal| principal.subject)).transpose() else {
+        return Ok(redirect_to_login(SignInError::Ended));
     };
     let back = back.unwrap_or_else(|| "/".to_owned());
-    if !is_own(&back) {
-        return Err(Problem::new(
-            RefusalCode::BadRequest,
-            "`back` is a page of this console, as /c/prod/locks",
-        ));
+    if !is_local_path(&back) {
+        let detail = "`back` must be a page of this console, for example /c/prod/locks";
+        return Err(Problem::new(RefusalCode::BadRequest, detail));
     }
-    let start = match provider.begin(back, again, asker.address).await {
-        Ok(start) => start,
-        Err(error) => return Ok(refused(&app, asker.address, &error).await),
-    };
-    let kept = cookie(&app, begun(&app), &start.cookie, "Lax", Some(600));
-    Ok(([(header::SET_COOKIE, kept)], Redirect::to(&start.url)).into_response())
+    Ok(match provider.start_login(back, step_up_subject, address).await {
+        Ok(start) => {
+            let cookie = cookie(&app, oidc_cookie_name(&app), &start.cookie, "Lax", Some(600));
+            ([(header::SET_COOKIE, cookie)], Redirect::to(&start.url)).into_response()
+        }
+        Err(error) => reject_login(&app, address, &error).await,
+    })
 }
 
-/// Where the provider sends the browser back to.
+/// The provider sends the browser back here.
 pub(super) async fn oidc_callback(
     State(app): State<App>,
-    axum::Extension(asker): axum::Extension<Asker>,
+    Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
     headers: HeaderMap,
     Query(callback): Query<Callback>,
 ) -> Result<Response, Problem> {
-    let provider = provider(&app)?;
-    let kept = gate::cookie(&headers, begun(&app));
-    let (who, back) = match provider.finish(callback, kept, asker.address).await {
-        Ok(signed) => signed,
-        Err(error) => return Ok(refused(&app, asker.address, &error).await),
+    let provider = oidc_provider(&app)?;
+    let own_cookie = authenticator::cookie_value(&headers, oidc_cookie_name(&app));
+    let (principal, back) = match provider.finish_login(callback, own_cookie, address).await {
+        Ok(login) => login,
+        Err(error) => return Ok(reject_login(&app, address, &error).await),
     };
-    signed_in(&app, &who).await;
-    let Some((session, _)) = start(&app, &headers, who) else { return Ok(to_the_door(NotIn::Ended)) };
-    let mut response = Redirect::to(&back).into_response();
-    response.headers_mut().append(header::SET_COOKIE, session);
-    response.headers_mut().append(header::SET_COOKIE, cookie(&app, begun(&app), "", "Lax", Some(0)));
-    Ok(response)
+    record_login(&app, &principal).await;
+    let Some((session, _)) = create_session(&app, &headers, principal) else {
+        return Ok(redirect_to_login(SignInError::Ended));
+    };
+    let expired = cookie(&app, oidc_cookie_name(&app), "", "Lax", Some(0));
+    let cookies = AppendHeaders([(header::SET_COOKIE, session), (header::SET_COOKIE, expired)]);
+    Ok((cookies, Redirect::to(&back)).into_response())
 }
 
 /// `logout_token=`.
 #[derive(Debug, Deserialize)]
-pub(super) struct Order {
+pub(super) struct LogoutForm {
     logout_token: String,
 }
 
-/// The provider itself says that somebody is signed out. The token is all that speaks for it. Streams end within a second.
+/// The provider signs a user out (back-channel logout). The signature of the token is its only authentication. Streams end within a second.
 pub(super) async fn oidc_backchannel(
     State(app): State<App>,
-    axum::Extension(asker): axum::Extension<Asker>,
-    order: Result<Form<Order>, FormRejection>,
+    Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
+    form: Result<Form<LogoutForm>, FormRejection>,
 ) -> Result<Response, Problem> {
-    let provider = provider(&app)?;
-    let Ok(Form(Order { logout_token })) = order else {
-        let detail = "a form with `logout_token` says who is to be signed out";
-        return Err(Problem::new(RefusalCode::BadRequest, detail));
+    let provider = oidc_provider(&app)?;
+    let Ok(Form(LogoutForm { logout_token })) = form else {
+        return Err(Problem::new(RefusalCode::BadRequest, "send a form with `logout_token`"));
     };
-    let subject = provider.ordered_out(&logout_token).await.map_err(|error| {
-        tracing::warn!(address = %asker.address, error = %chain(&error), "an order to sign somebody out was not followed");
+    let subject = provider.verify_logout_token(&logout_token).await.map_err(|error| {
+        tracing::warn!(%address, error = %error_chain(&error), "logout token rejected");
         match error {
-            Error::Busy => Problem::new(RefusalCode::Busy, "too many orders at once; try again in a moment"),
-            Error::Provider(_) => {
-                Problem::new(RefusalCode::Unreachable, "the provider's keys cannot be had; the log says why")
-            }
-            _ => Problem::new(RefusalCode::BadRequest, "this is no order of the provider's, or not of now"),
+            Error::Busy => Problem::new(RefusalCode::Busy, "too many logout requests; try again in a moment"),
+            Error::Provider(_) => Problem::new(
+                RefusalCode::Unreachable,
+                "cannot fetch the provider's keys; see the server's log",
+            ),
+            _ => Problem::new(RefusalCode::BadRequest, "the logout token is not valid"),
         }
     })?;
-    let ended = app.gate.sessions().end_all(|who| who.subject == subject);
-    tracing::info!(subject, ended, "the provider signed somebody out");
+    let ended = app.authenticator.sessions.end_where(|principal| principal.subject == subject);
+    tracing::info!(subject, ended, "the OpenID provider signed a user out");
     if ended > 0 {
-        let said = format!("the provider signed {subject} out of {ended} sessions");
-        let by = By::stranger("the OpenID provider", asker.address);
-        app.actions.note_event(by, "logout", said).await.ok();
+        let detail = format!("the provider signed {subject} out of {ended} sessions");
+        let author = Author::unauthenticated("the OpenID provider", address);
+        app.audit.record_event(author, "logout", detail).await.ok();
     }
     Ok((StatusCode::OK, [(header::CACHE_CONTROL, "no-store")]).into_response())
 }
 
-fn provider(app: &App) -> Result<&Provider, Problem> {
-    app.gate.provider().ok_or_else(|| Problem::new(RefusalCode::NotFound, "no OpenID provider is configured"))
-}
-
-/// Whether an address is a page of this console, and cannot be read as one elsewhere.
-fn is_own(back: &str) -> bool {
+/// Whether browsers read this as a path on this site.
+fn is_local_path(back: &str) -> bool {
     back.starts_with('/')
         && !back.starts_with("//")
         && back.len() <= 1_000
         && back.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\')
 }
 
-/// Why somebody is not let in is in the logs; the page that they are led to tells them what they can do.
-async fn refused(app: &App, address: IpAddr, error: &Error) -> Response {
-    tracing::warn!(error = %chain(error), "somebody was not let in");
-    app.actions.note_denied(By::stranger("unknown", address), "login", None, None, error.to_string()).await;
-    to_the_door(match error {
-        Error::Provider(_) => NotIn::Unreachable,
-        Error::Busy => NotIn::Busy,
-        Error::Foreign(_) => NotIn::Foreign,
-        Error::Refused(_) | Error::Token(_) => NotIn::Refused,
-        Error::NoRole(_) => NotIn::NoRole,
+/// The reason is in the logs. The login page only says what the user can do.
+async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
+    tracing::warn!(%address, error = %error_chain(error), "login failed");
+    let author = Author::unauthenticated("unknown", address);
+    app.audit.record_denial(author, "login", None, None, error.to_string()).await;
+    redirect_to_login(match error {
+        Error::Provider(_) => SignInError::Unreachable,
+        Error::Busy => SignInError::Busy,
+        Error::Mismatch(_) => SignInError::UnknownAttempt,
+        Error::Refused(_) | Error::Token(_) => SignInError::Refused,
+        Error::NoRole(_) => SignInError::NoRole,
     })
 }
 
-/// Leads to the page where one signs in, which says why one is not. What is in its address is a word of this console's own.
-fn to_the_door(why: NotIn) -> Response {
-    Redirect::to(&format!("/login?why={}", why.name())).into_response()
+fn redirect_to_login(error: SignInError) -> Response {
+    Redirect::to(&format!("/login?why={}", error.name())).into_response()
+}
+
+/// The caller's sign-in sessions, the last used first. Empty if each request is authenticated by itself.
+pub(super) async fn sessions(State(app): State<App>, principal: Principal) -> Json<Vec<SignInSession>> {
+    Json(app.authenticator.sessions.list_for(&principal))
+}
+
+/// Ends one of the caller's sessions. Its streams end within a second.
+pub(super) async fn end_session(
+    State(app): State<App>,
+    principal: Principal,
+    Path(id): Path<String>,
+) -> Result<StatusCode, Problem> {
+    if end_own_sessions(&app, &principal, |_, name| name == id).await == 0 {
+        return Err(Problem::new(
+            RefusalCode::NotFound,
+            "you have no such session; it may have ended already",
+        ));
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Ends all sessions of the caller except the one of this request.
+pub(super) async fn end_other_sessions(State(app): State<App>, principal: Principal) -> StatusCode {
+    end_own_sessions(&app, &principal, |key, _| Some(*key) != principal.session).await;
+    StatusCode::NO_CONTENT
+}
+
+/// Works without the audit log, because a stolen session must end even if the disk is full.
+async fn end_own_sessions(
+    app: &App,
+    principal: &Principal,
+    which: impl Fn(&SessionKey, &str) -> bool,
+) -> usize {
+    let ended = app.authenticator.sessions.end_for(&principal.subject, which);
+    if ended > 0 {
+        tracing::info!(subject = principal.subject, address = %principal.address, ended, "user ended own sessions");
+        app.audit
+            .record_event(principal, "sign_out", format!("ended {ended} of their own sessions"))
+            .await
+            .ok();
+    }
+    ended
 }
 
 #[cfg(test)]
@@ -262,9 +308,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_is_sent_back_to_this_console_only() {
+    fn return_path_must_be_local() {
         for own in ["/", "/c/prod/locks?q=a%20b"] {
-            assert!(is_own(own), "{own}");
+            assert!(is_local_path(own), "{own}");
         }
         for other in [
             "",
@@ -276,7 +322,7 @@ mod tests {
             "/a b",
             "/ä",
         ] {
-            assert!(!is_own(other), "{other}");
+            assert!(!is_local_path(other), "{other}");
         }
     }
 }

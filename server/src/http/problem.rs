@@ -5,9 +5,9 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::{Plan, Refusal, RefusalCode, api};
 
-use crate::ensemble;
+use crate::zookeeper;
 
-/// An error on its way to a person.
+/// An error response. Its detail says what the user can do.
 #[derive(Debug)]
 pub struct Problem {
     refusal: Refusal,
@@ -15,24 +15,22 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// A problem with this code; the detail says what to do.
     pub fn new(code: RefusalCode, detail: impl Into<String>) -> Self {
         Refusal::new(code, detail).into()
     }
 
-    /// A failure of the server itself, whose log has said why.
+    /// A failure of the server. Log the reason before.
     pub fn internal() -> Self {
-        Self::new(RefusalCode::Internal, "the console failed at this; its log says why")
+        Self::new(RefusalCode::Internal, "internal error; see the server's log")
     }
 
-    /// What it is, for programs.
     pub fn code(&self) -> RefusalCode {
         self.refusal.code
     }
 
-    /// The plan is another one now.
+    /// The action would have another plan by now, which the response contains.
     pub fn plan_changed(plan: Plan) -> Self {
-        let detail = "what you reviewed is not what would be done now; review the new plan";
+        let detail = "the plan has changed since you reviewed it; review the new plan";
         Self { refusal: Refusal::new(RefusalCode::PlanChanged, detail), plan: Some(Box::new(plan)) }
     }
 }
@@ -43,16 +41,20 @@ impl From<Refusal> for Problem {
     }
 }
 
-impl From<ensemble::Error> for Problem {
-    fn from(error: ensemble::Error) -> Self {
+impl From<zookeeper::Error> for Problem {
+    fn from(error: zookeeper::Error) -> Self {
         match error {
-            ensemble::Error::NoNode => Self::new(RefusalCode::NoNode, "there is no such znode"),
-            ensemble::Error::NoAuth => {
-                Self::new(RefusalCode::NoAuth, "the ACL of this znode does not let the console read it")
-            }
+            zookeeper::Error::NoNode => Self::new(RefusalCode::NoNode, "there is no such znode"),
+            zookeeper::Error::NoAuth => Self::new(
+                RefusalCode::NoAuth,
+                "the console has no permission to read this znode; see its ACL",
+            ),
             error => {
-                tracing::warn!(error = %crate::telemetry::chain(&error), "a read failed");
-                Self::new(RefusalCode::Unreachable, "ZooKeeper does not answer; look at the cluster's status")
+                tracing::warn!(error = %crate::telemetry::error_chain(&error), "cannot read from ZooKeeper");
+                Self::new(
+                    RefusalCode::Unreachable,
+                    "ZooKeeper does not answer; see the status of the cluster",
+                )
             }
         }
     }
@@ -83,6 +85,7 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::NoQueue
         | RefusalCode::NoRecipe
         | RefusalCode::NoApproval
+        | RefusalCode::BeforeHistory
         | RefusalCode::UnknownPlan => StatusCode::NOT_FOUND,
         RefusalCode::Changed
         | RefusalCode::PlanChanged
@@ -101,6 +104,9 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::NoReason
         | RefusalCode::NoTicket
         | RefusalCode::DataTooLarge
+        | RefusalCode::NotEmpty
+        | RefusalCode::UseBulk
+        | RefusalCode::SameData
         | RefusalCode::BadRecipe
         | RefusalCode::NoAuth => StatusCode::UNPROCESSABLE_ENTITY,
         RefusalCode::TooMany => StatusCode::TOO_MANY_REQUESTS,

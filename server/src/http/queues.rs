@@ -1,75 +1,50 @@
-//! Queues over HTTP.
+//! Queues and their items.
 
 use axum::Json;
 use serde::Deserialize;
-use zooscope_model::project;
-use zooscope_protocol::api::{ItemBody, Page, QueueBody};
+use zooscope_protocol::api::{Page, QueueBody};
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::{RefusalCode, ZnodePath};
+use zooscope_protocol::{Item, RefusalCode, ZnodePath};
 
 use super::Problem;
-use super::extract::{At, Cluster, Query, limit, path};
-use super::locks::page;
-use crate::auth::Sight;
+use super::extractors::{PathQuery, Query, VisibleCluster, parse_limit, parse_path};
+use super::locks::{ListQuery, page};
 use crate::clock;
 
-/// `?q=&sort=&limit=&after=`.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct List {
-    #[serde(default)]
-    q: String,
-    #[serde(default)]
-    sort: QueueSort,
-    limit: Option<u32>,
-    after: Option<String>,
-}
-
-/// A page of queues. `after` is the path of the last queue of the page before; where it is gone, the page begins anew.
+/// A page of queues.
 pub(super) async fn list(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(query): Query<List>,
+    cluster: VisibleCluster,
+    Query(query): Query<ListQuery<QueueSort>>,
 ) -> Result<Json<Page<QueueBody>>, Problem> {
-    let limit = limit(query.limit, 500)?;
-    let after = query.after.as_deref().map(path).transpose()?;
-    let revision = watched.mirror.current();
-    let mut paths = project::queue_paths(&revision, &query.q, query.sort);
-    paths.retain(|path| sight.sees(path));
-    let (page, next) = page(&paths, after.as_ref(), limit);
-    let now = clock::now();
-    let items = page.iter().filter_map(|path| {
-        let mut queue = project::queue(&revision, path)?;
-        sight.queue(&mut queue).then_some(queue)
-    });
+    let limit = parse_limit(query.limit, 500)?;
+    let revision = cluster.revision_at(query.at).await?;
+    let positions = revision.queue_positions(&query.q, query.sort);
+    let (page, next) = page(&positions, query.after.as_deref(), limit)?;
+    let now = query.at.unwrap_or_else(clock::now);
+    let queues = page.iter().filter_map(|(_, path)| revision.queue(path));
     Ok(Json(Page {
-        revision: revision.id,
-        total: paths.len() as u64,
-        items: items.map(|queue| QueueBody::at(queue, now)).collect(),
+        revision: revision.id(),
+        total: positions.len() as u64,
+        items: queues.map(|queue| QueueBody::at(queue, now)).collect(),
         next,
     }))
 }
 
-/// One queue.
-pub(super) async fn at(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(At { path: text }): Query<At>,
+pub(super) async fn get(
+    cluster: VisibleCluster,
+    Query(PathQuery { path: text }): Query<PathQuery>,
 ) -> Result<Json<QueueBody>, Problem> {
-    let path = path(&text)?;
-    let revision = watched.mirror.current();
-    let mut queue = project::queue(&revision, &path).ok_or_else(|| no_queue(&path))?;
-    if !sight.queue(&mut queue) {
-        return Err(no_queue(&path));
-    }
-    let because = Some(project::queue_because(&revision, &path));
+    let path = parse_path(&text)?;
+    let revision = cluster.revision();
+    let queue = revision.queue(&path).ok_or_else(|| no_queue(&path))?;
+    let because = Some(revision.queue_because(&path));
     Ok(Json(QueueBody { because, ..QueueBody::at(queue, clock::now()) }))
 }
 
 /// `?path=&after=&limit=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Items {
+pub(super) struct ItemsQuery {
     path: String,
     after: Option<String>,
     limit: Option<u32>,
@@ -77,35 +52,22 @@ pub(super) struct Items {
 
 /// A page of a queue's items in the order that consumers take them. `after` is the name of the last item of the page before.
 pub(super) async fn items(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(query): Query<Items>,
-) -> Result<Json<Page<ItemBody>>, Problem> {
-    let path = path(&query.path)?;
-    let limit = limit(query.limit, 100)?;
-    let revision = watched.mirror.current();
-    let queue =
-        project::queue(&revision, &path).filter(|_| sight.sees(&path)).ok_or_else(|| no_queue(&path))?;
-    let (mut items, mut after) = (Vec::new(), query.after);
-    // Hidden items are skipped, so that `next` never names one.
-    while items.len() <= limit {
-        let found = project::items_after(&revision, &path, after.as_deref(), limit + 1).unwrap_or_default();
-        let is_last = found.len() <= limit;
-        after = found.last().map(|item| item.name.clone());
-        items.extend(found.into_iter().filter_map(|mut item| sight.item(&mut item).then_some(item)));
-        if is_last {
-            break;
-        }
-    }
+    cluster: VisibleCluster,
+    Query(query): Query<ItemsQuery>,
+) -> Result<Json<Page<Item>>, Problem> {
+    let path = parse_path(&query.path)?;
+    let limit = parse_limit(query.limit, 100)?;
+    let revision = cluster.revision();
+    let queue = revision.queue(&path).ok_or_else(|| no_queue(&path))?;
+    let mut items = revision.items_after(&path, query.after.as_deref(), limit + 1);
     let more = items.len() > limit;
     items.truncate(limit);
     let now = clock::now();
-    let last = items.last().filter(|_| more).map(|item| item.name.clone());
     Ok(Json(Page {
-        revision: revision.id,
+        revision: revision.id(),
         total: u64::from(queue.depth),
-        next: last,
-        items: items.into_iter().map(|item| ItemBody::at(item, now)).collect(),
+        next: items.last().filter(|_| more).map(|item| item.name.clone()),
+        items: items.into_iter().map(|item| item.with_age(now)).collect(),
     }))
 }
 

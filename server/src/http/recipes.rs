@@ -1,143 +1,125 @@
-//! Declared recipes: told, tried, kept and forgotten.
+//! The built-in and the declared recipes.
 
 use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use serde::Deserialize;
-use zooscope_model::{Declared, DeclaredError, known_recipes, project};
+use zooscope_model::{Declared, DeclaredError, built_in_recipes};
 use zooscope_protocol::api::RecipesBody;
-use zooscope_protocol::recipe::Trial;
+use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::{Declaration, RefusalCode};
 
 use super::Problem;
-use super::extract::{Body, Cluster};
-use crate::app::App;
-use crate::auth::{Deed, Evidence, Principal, everywhere};
+use super::extractors::Body;
+use crate::app::{App, ClusterContext};
+use crate::auth::{Permission, Principal, root_scope};
 use crate::config::recipe::to_toml;
-use crate::recipes::Refused;
-use crate::telemetry::chain;
+use crate::recipes::ChangeError;
+use crate::telemetry::error_chain;
 
-/// What is recognised: the recipes that the console knows, and those that are declared.
-pub(super) async fn list(State(app): State<App>, who: Principal) -> Json<RecipesBody> {
-    Json(told(&app, &who))
+pub(super) async fn list(State(app): State<App>, principal: Principal) -> Json<RecipesBody> {
+    Json(recipes_body(&app, &principal))
 }
 
-/// Leaves out declarations for paths that are hidden from the caller in any cluster.
-fn told(app: &App, who: &Principal) -> RecipesBody {
-    let mut declared = app.recipes.in_force();
-    for watched in &app.clusters {
-        let sight = app.authority.sight(who, &watched.cluster.name);
-        declared.retain(|declaration| sight.declaration(declaration));
+/// Omits declarations for paths that are hidden from the caller in any cluster.
+fn recipes_body(app: &App, principal: &Principal) -> RecipesBody {
+    let mut declared = app.recipes.active();
+    for cluster in &app.clusters {
+        let visibility = app.authorizer.visibility(principal, &cluster.config.name);
+        declared.retain(|declaration| visibility.can_see_declaration(declaration));
     }
-    let mut kept = app.recipes.kept();
+    let mut kept = app.recipes.saved_names();
     kept.retain(|name| declared.iter().any(|declaration| declaration.name == *name));
-    RecipesBody { known: known_recipes(), declared, kept }
+    RecipesBody { known: built_in_recipes(), declared, kept }
 }
 
-/// What a declaration would recognise now. Nothing is changed.
+/// What a declaration would recognise now. Nothing is saved.
 pub(super) async fn try_out(
-    State(app): State<App>,
-    Cluster(watched): Cluster,
-    who: Principal,
+    context: ClusterContext,
     Body(declaration): Body<Declaration>,
-) -> Result<Json<Trial>, Problem> {
-    app.authority.allowed(&who, &BTreeSet::from([Deed::TryRecipe]), &everywhere(), &watched.cluster.name)?;
-    let declared = Declared::new(declaration.clone()).map_err(wrong)?;
-    let toml = to_toml(vec![declaration]).map_err(|error| failed(&error))?;
-    let revision = watched.mirror.current();
-    let sight = app.authority.sight(&who, &watched.cluster.name);
-    // A look at a large tree takes its time, and other requests shall not wait for it.
-    let trial = tokio::task::spawn_blocking(move || {
-        let mut trial = project::trial(&revision, declared, toml, |path| sight.sees(path))?;
-        sight.trial(&mut trial);
-        Ok(trial)
-    });
-    trial.await.map_err(|error| failed(&error))?.map(Json).map_err(wrong)
+) -> Result<Json<RecipeTrial>, Problem> {
+    let permission = BTreeSet::from([Permission::TryRecipe]);
+    context.app.authorizer.check(&context.principal, &permission, &root_scope(), context.name())?;
+    let (declared, toml) = validate(declaration)?;
+    let revision = context.visible().revision();
+    // Searching a large tree takes a while, and must not delay other requests.
+    let trial = tokio::task::spawn_blocking(move || revision.trial(declared, toml));
+    trial.await.map_err(|error| internal_error(&error))?.map(Json).map_err(bad_recipe)
 }
 
-/// Keeps a declaration: from now on, in all clusters, and after a restart.
-pub(super) async fn keep(
+/// Returns the checked declaration, and its text for a configuration file.
+fn validate(declaration: Declaration) -> Result<(Declared, String), Problem> {
+    let toml = to_toml(vec![declaration.clone()]).map_err(|error| internal_error(&error))?;
+    Ok((Declared::new(declaration).map_err(bad_recipe)?, toml))
+}
+
+/// Saves a declaration. It applies to all clusters, also after a restart.
+pub(super) async fn create(
     State(app): State<App>,
-    who: Principal,
+    principal: Principal,
     Body(declaration): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, Problem> {
-    let toml = to_toml(vec![declaration.clone()]).map_err(|error| failed(&error))?;
-    let said = format!("keep the recipe `{}`:\n{toml}", declaration.name);
-    // What is wrong with it is said before anything is written down.
-    Declared::new(declaration.clone()).map_err(wrong)?;
-    change(app, &who, said, |app| app.recipes.keep(declaration)).await
+    let (_, toml) = validate(declaration.clone())?;
+    let detail = format!("save the recipe `{}`:\n{toml}", declaration.name);
+    change(app, &principal, detail, |app| app.recipes.add(declaration)).await
 }
 
-/// The name in the address.
-#[derive(Debug, Deserialize)]
-pub(super) struct Named {
-    name: String,
-}
-
-/// Puts a declaration in the place of one that was kept at run time, under its name or another.
+/// Replaces a saved declaration. The new one may have another name.
 pub(super) async fn replace(
     State(app): State<App>,
-    who: Principal,
-    Path(Named { name }): Path<Named>,
+    principal: Principal,
+    Path(name): Path<String>,
     Body(declaration): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, Problem> {
-    let toml = to_toml(vec![declaration.clone()]).map_err(|error| failed(&error))?;
-    let said = format!("change the recipe `{name}`:\n{toml}");
-    Declared::new(declaration.clone()).map_err(wrong)?;
-    change(app, &who, said, move |app| app.recipes.replace(&name, declaration)).await
+    let (_, toml) = validate(declaration.clone())?;
+    let detail = format!("change the recipe `{name}`:\n{toml}");
+    change(app, &principal, detail, move |app| app.recipes.replace(&name, declaration)).await
 }
 
-/// Forgets a declaration that was kept at run time.
-pub(super) async fn forget(
+pub(super) async fn delete(
     State(app): State<App>,
-    who: Principal,
-    Path(Named { name }): Path<Named>,
+    principal: Principal,
+    Path(name): Path<String>,
 ) -> Result<Json<RecipesBody>, Problem> {
-    let said = format!("forget the recipe `{name}`");
-    change(app, &who, said, move |app| app.recipes.forget(&name)).await
+    let detail = format!("delete the recipe `{name}`");
+    change(app, &principal, detail, move |app| app.recipes.remove(&name)).await
 }
 
-/// Changes the recipes, with a line in the audit log before and one after.
+/// Changes the recipes, with an entry in the audit log before and after.
 async fn change(
     app: App,
-    who: &Principal,
-    said: String,
-    deed: impl FnOnce(&App) -> Result<(), Refused> + Send + 'static,
+    principal: &Principal,
+    detail: String,
+    change: impl FnOnce(&App) -> Result<(), ChangeError> + Send + 'static,
 ) -> Result<Json<RecipesBody>, Problem> {
-    let deeds = BTreeSet::from([Deed::DeclareRecipe]);
-    let _permit = match app.authority.authorize(who, &deeds, &everywhere(), "*", &Evidence::default()) {
-        Ok(permit) => permit,
-        Err(refusal) => return Err(app.actions.denied(who, "recipe", None, None, refusal).await.into()),
-    };
-    let note = app.actions.note_intent(who, "recipe", said).await?;
+    let _permit = app.authorize_change(principal, Permission::DeclareRecipe, "recipe", "").await?;
+    let event = app.audit.record_event_intent(principal, "recipe", detail).await?;
     let own = app.clone();
-    let done = tokio::task::spawn_blocking(move || deed(&own)).await.map_err(|error| failed(&error))?;
-    let refused = done.as_ref().err().map(ToString::to_string);
-    app.actions.note_outcome(note, refused).await;
-    done.map_err(|refused| match refused {
-        Refused::Wrong(DeclaredError::NameTaken) => {
-            let detail =
-                "there is a recipe of this name already; change that one, or give this one another name";
-            Problem::new(RefusalCode::RecipeExists, detail)
-        }
-        Refused::Wrong(error) => wrong(error),
-        Refused::Unknown => Problem::new(
-            RefusalCode::NoRecipe,
-            "there is no recipe of this name; GET /api/v1/recipes lists them",
+    let changed =
+        tokio::task::spawn_blocking(move || change(&own)).await.map_err(|error| internal_error(&error))?;
+    app.audit.record_event_outcome(event, changed.as_ref().err().map(ToString::to_string)).await;
+    changed.map_err(|error| match error {
+        ChangeError::Invalid(DeclaredError::NameTaken) => Problem::new(
+            RefusalCode::RecipeExists,
+            "a recipe with this name exists; change that one, or choose another name",
         ),
-        Refused::Configured => Problem::new(RefusalCode::NotAllowed, refused.to_string()),
-        Refused::File(error) => failed(&error),
+        ChangeError::Invalid(error) => bad_recipe(error),
+        ChangeError::Unknown => Problem::new(
+            RefusalCode::NoRecipe,
+            "there is no recipe with this name; GET /api/v1/recipes lists them",
+        ),
+        ChangeError::Configured => Problem::new(RefusalCode::NotAllowed, error.to_string()),
+        ChangeError::File(error) => internal_error(&error),
     })?;
-    Ok(Json(told(&app, who)))
+    Ok(Json(recipes_body(&app, principal)))
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is given to map_err")]
-fn wrong(error: DeclaredError) -> Problem {
+#[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
+fn bad_recipe(error: DeclaredError) -> Problem {
     Problem::new(RefusalCode::BadRecipe, format!("`{}`: {error}", error.key()))
 }
 
-fn failed(error: &(dyn std::error::Error + 'static)) -> Problem {
-    tracing::error!(error = %chain(error), "a request about recipes failed");
+fn internal_error(error: &(dyn std::error::Error + 'static)) -> Problem {
+    tracing::error!(error = %error_chain(error), "cannot process recipes");
     Problem::internal()
 }

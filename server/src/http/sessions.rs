@@ -1,61 +1,57 @@
-//! Sessions, who waits for whom, and what is wrong, over HTTP.
+//! ZooKeeper sessions, the wait graph and findings.
 
 use axum::Json;
 use serde::Deserialize;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
-use zooscope_protocol::session::Source;
+use zooscope_protocol::session::SessionSource;
 use zooscope_protocol::view::{FindingList, SessionDetail, WaitGraph};
-use zooscope_protocol::{Content, RefusalCode, SessionId, View};
+use zooscope_protocol::{Content, RefusalCode, SessionId, Timestamp, View};
 
 use super::Problem;
-use super::extract::{Cluster, Query, limit};
-use crate::auth::Sight;
+use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit};
 use crate::clock;
 
-/// `?q=&limit=`.
+/// `?q=&limit=&at=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct List {
+pub(super) struct ListQuery {
     #[serde(default)]
     q: String,
     limit: Option<u32>,
+    at: Option<Timestamp>,
 }
 
 /// The sessions that own an ephemeral znode, those that block the most first.
 pub(super) async fn list(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(List { q: query, limit: rows }): Query<List>,
+    cluster: VisibleCluster,
+    Query(ListQuery { q: query, limit, at }): Query<ListQuery>,
 ) -> Result<Json<Vec<ClientSessionBody>>, Problem> {
-    let view = View::Sessions { query, limit: rows_of(rows)? };
-    let revision = watched.asked(&view).await;
-    let now = clock::now();
-    let sessions = match sight.project(&revision, &view) {
+    let view = View::Sessions { query, limit: row_limit(limit)? };
+    let sessions = match cluster.revision_for(&view, at).await?.view(&view) {
         Content::Sessions(list) => list.rows,
         _ => Vec::new(),
     };
+    let now = at.unwrap_or_else(clock::now);
     Ok(Json(sessions.into_iter().map(|session| ClientSessionBody::at(session, now)).collect()))
 }
 
 /// `?session=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct At {
+pub(super) struct SessionQuery {
     session: String,
 }
 
 /// One session with everything that ends with it.
-pub(super) async fn at(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(At { session }): Query<At>,
+pub(super) async fn get(
+    cluster: VisibleCluster,
+    Query(SessionQuery { session }): Query<SessionQuery>,
 ) -> Result<Json<ClientSessionDetail>, Problem> {
     let session = session
         .parse::<SessionId>()
         .map_err(|error| Problem::new(RefusalCode::BadRequest, format!("`session`: {error}")))?;
     let view = View::Session { session };
-    let revision = watched.asked(&view).await;
-    let detail = match sight.project(&revision, &view) {
+    let detail = match cluster.revision_with_session_info(&view).await.view(&view) {
         Content::Session(detail) => detail,
         _ => SessionDetail::default(),
     };
@@ -68,42 +64,40 @@ pub(super) async fn at(
     ClientSessionDetail::at(detail, clock::now()).map(Json).ok_or_else(unknown)
 }
 
-/// What each server was asked about its sessions, and what it told.
-pub(super) async fn sources(Cluster(watched): Cluster) -> Json<Vec<Source>> {
+/// How each server answered when it was asked for its sessions.
+pub(super) async fn sources(cluster: VisibleCluster) -> Json<Vec<SessionSource>> {
     let view = View::Sessions { query: String::new(), limit: 1 };
-    Json(watched.asked(&view).await.roster.sources.clone())
+    Json(cluster.revision_with_session_info(&view).await.session_sources().to_vec())
 }
 
-/// Who waits for whom.
-pub(super) async fn waits(Cluster(watched): Cluster, sight: Sight) -> Json<WaitGraph> {
-    let revision = watched.asked(&View::Waits).await;
-    Json(match sight.project(&revision, &View::Waits) {
+pub(super) async fn waits(
+    cluster: VisibleCluster,
+    Query(TimeQuery { at }): Query<TimeQuery>,
+) -> Result<Json<WaitGraph>, Problem> {
+    Ok(Json(match cluster.revision_for(&View::Waits, at).await?.view(&View::Waits) {
         Content::Waits(graph) => graph,
         _ => WaitGraph::default(),
-    })
-}
-
-/// `?code=&limit=`.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Findings {
-    code: Option<String>,
-    limit: Option<u32>,
-}
-
-/// What is wrong, the worst first.
-pub(super) async fn findings(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(Findings { code, limit: rows }): Query<Findings>,
-) -> Result<Json<FindingList>, Problem> {
-    let view = View::Findings { code, limit: rows_of(rows)? };
-    Ok(Json(match sight.project(&watched.mirror.current(), &view) {
-        Content::Findings(list) => list,
-        _ => FindingList::default(),
     }))
 }
 
-fn rows_of(given: Option<u32>) -> Result<u32, Problem> {
-    limit(given, 500).map(|rows| u32::try_from(rows).unwrap_or(View::MAX_ROWS))
+/// `?code=&limit=&at=`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FindingsQuery {
+    code: Option<String>,
+    limit: Option<u32>,
+    at: Option<Timestamp>,
+}
+
+/// The findings, the worst first.
+pub(super) async fn findings(
+    cluster: VisibleCluster,
+    Query(FindingsQuery { code, limit, at }): Query<FindingsQuery>,
+) -> Result<Json<FindingList>, Problem> {
+    let limit = row_limit(limit)? as usize;
+    Ok(Json(cluster.revision_at(at).await?.findings(code.as_deref(), limit)))
+}
+
+fn row_limit(given: Option<u32>) -> Result<u32, Problem> {
+    parse_limit(given, 500).map(|rows| u32::try_from(rows).unwrap_or(View::MAX_ROWS))
 }

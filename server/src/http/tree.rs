@@ -1,103 +1,140 @@
-//! The tree over HTTP: a znode with its ACL, and pages of children.
+//! Znodes: one with its data and ACL, and pages of children.
 
 use axum::Json;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use zooscope_model::project;
-use zooscope_protocol::api::Page;
-use zooscope_protocol::{Bytes, Child, Node, RefusalCode, ZnodePath};
+use zooscope_model::views::ChildPage;
+use zooscope_protocol::api::{ChildrenBody, Page, ZnodeValue};
+use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::{Bytes, ChildRange, Node, RefusalCode, ZnodePath};
 
 use super::Problem;
-use super::extract::{At, Cluster, Query, limit, path};
-use crate::auth::Sight;
-use crate::ensemble::Error;
-use crate::mirror::Whole;
+use super::download::file_headers;
+use super::extractors::{PathQuery, Query, VisibleCluster, parse_limit, parse_path};
+use crate::mirror::EarlierValue;
+use crate::zookeeper::Error;
 
-/// A znode. Where ZooKeeper answers it is read there, whole and with its ACL; where not, the mirror's is shown without an ACL.
-pub(super) async fn node(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(At { path: text }): Query<At>,
-) -> Result<Json<Node>, Problem> {
-    let path = path(&text)?;
-    if !sight.sees(&path) {
-        return Err(no_node(&path));
-    }
-    let mirrored = project::node(&watched.mirror.current(), &path);
-    match watched.mirror.whole(&path).await {
-        Ok(Whole { stat, data, acl }) => {
-            let mut node = mirrored.unwrap_or_else(|| Node {
-                path: path.clone(),
-                stat,
-                data: Bytes::default(),
-                truncated: false,
-                acl: None,
-                readable: true,
-                recipe: None,
-                part_of: None,
-            });
-            node.stat = stat;
-            node.truncated = false;
-            node.readable = data.is_some();
-            node.data = Bytes(data.unwrap_or_default());
-            node.acl = acl;
-            sight.node(&mut node);
-            Ok(Json(node))
-        }
-        Err(Error::NoNode) => Err(no_node(&path)),
-        Err(error) => {
-            let mut node = mirrored.ok_or_else(|| Problem::from(error))?;
-            sight.node(&mut node);
-            Ok(Json(node))
-        }
-    }
-}
+const DEFAULT_DATA_BYTES: usize = 256 * 1024;
+const MAX_DATA_BYTES: usize = 1024 * 1024;
+const MAX_VALUES: usize = 1_000;
 
-/// `?path=&after=&limit=&q=`.
+/// `?path=&bytes=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Children {
+pub(super) struct NodeQuery {
     path: String,
-    after: Option<String>,
-    limit: Option<u32>,
+    bytes: Option<usize>,
+}
+
+/// A znode with the first `bytes` bytes of its data.
+pub(super) async fn node(
+    cluster: VisibleCluster,
+    Query(NodeQuery { path, bytes }): Query<NodeQuery>,
+) -> Result<Json<Node>, Problem> {
+    let path = parse_path(&path)?;
+    let bytes = bytes.unwrap_or(DEFAULT_DATA_BYTES);
+    if bytes > MAX_DATA_BYTES {
+        let detail = format!("`bytes` must be at most {MAX_DATA_BYTES}; `node/data` returns all data");
+        return Err(Problem::new(RefusalCode::BadRequest, detail));
+    }
+    let mut node = read_node(&cluster, &path).await?;
+    node.truncated |= node.data.0.len() > bytes;
+    node.data.0.truncate(bytes);
+    Ok(Json(node))
+}
+
+/// The data of a znode as a file.
+pub(super) async fn data(
+    cluster: VisibleCluster,
+    headers: HeaderMap,
+    Query(PathQuery { path }): Query<PathQuery>,
+) -> Result<Response, Problem> {
+    let path = parse_path(&path)?;
+    let node = read_node(&cluster, &path).await?;
+    if !cluster.revision().visibility().can_see_data(&path) {
+        return Err(masked(&path));
+    }
+    if !node.readable {
+        return Err(Error::NoAuth.into());
+    }
+    if node.truncated {
+        // The mirror has only its beginning.
+        return Err(Error::NoAnswer.into());
+    }
+    let etag = format!("\"{}-{}\"", node.stat.czxid, node.stat.version);
+    if headers.get(header::IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == etag.as_bytes()) {
+        return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, etag)]).into_response());
+    }
+    let file = file_headers("application/octet-stream", path.name());
+    Ok(([(header::ETAG, etag)], file, node.data.0).into_response())
+}
+
+/// The earlier values of a znode that the console has seen, the newest first. Also for a deleted znode.
+pub(super) async fn values(
+    cluster: VisibleCluster,
+    Query(PathQuery { path }): Query<PathQuery>,
+) -> Result<Json<Vec<ZnodeValue>>, Problem> {
+    let path = parse_path(&path)?;
+    let revision = cluster.revision();
+    let (exists, values) = (revision.record(&path).is_some(), cluster.earlier_values(&path));
+    if exists && !revision.visibility().can_see_data(&path) {
+        return Err(masked(&path));
+    }
+    if !exists && values.is_empty() {
+        return Err(no_node(&path));
+    }
+    let value = |EarlierValue { stat, data }: EarlierValue| ZnodeValue {
+        version: stat.version,
+        mzxid: stat.mzxid,
+        modified: stat.mtime,
+        complete: usize::try_from(stat.data_length).is_ok_and(|length| length == data.len()),
+        data: Bytes(data.to_vec()),
+    };
+    Ok(Json(values.into_iter().take(MAX_VALUES).map(value).collect()))
+}
+
+fn masked(path: &ZnodePath) -> Problem {
+    Problem::new(RefusalCode::Forbidden, format!("your role may not read the data of `{path}`"))
+}
+
+async fn read_node(cluster: &VisibleCluster, path: &ZnodePath) -> Result<Node, Problem> {
+    cluster.read_node(path).await.map_err(|error| match error {
+        Error::NoNode => no_node(path),
+        error => error.into(),
+    })
+}
+
+/// `?path=&q=&sort=&values=&after=&limit=`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ChildrenQuery {
+    path: String,
     #[serde(default)]
     q: String,
+    #[serde(default)]
+    sort: ChildSort,
+    #[serde(default)]
+    values: bool,
+    after: Option<String>,
+    limit: Option<u32>,
 }
 
-/// A page of children by name. `after` is the name of the last child of the page before, whether or not it is still there.
+/// A page of children.
 pub(super) async fn children(
-    Cluster(watched): Cluster,
-    sight: Sight,
-    Query(query): Query<Children>,
-) -> Result<Json<Page<Child>>, Problem> {
-    let path = path(&query.path)?;
-    let limit = limit(query.limit, 500)?;
-    let revision = watched.mirror.current();
-    let shown = |child: &Child| path.child(&child.name).is_ok_and(|path| sight.sees(&path));
-    let found = if !sight.sees(&path) {
-        None
-    } else if sight.is_whole() {
-        project::children_after(&revision, &path, &query.q, query.after.as_deref(), limit + 1)
-    } else {
-        // Those that are not shown are in no count either.
-        project::children_after(&revision, &path, &query.q, None, usize::MAX).map(|(_, mut all)| {
-            all.retain(shown);
-            let total = all.len() as u64;
-            all.retain(|child| query.after.as_ref().is_none_or(|after| child.name > *after));
-            all.truncate(limit + 1);
-            (total, all)
-        })
-    };
-    let (total, mut items) = found.ok_or_else(|| no_node(&path))?;
-    let more = items.len() > limit;
-    items.truncate(limit);
-    Ok(Json(Page {
-        revision: revision.id,
-        total,
-        next: items.last().filter(|_| more).map(|child| child.name.clone()),
-        items,
-    }))
+    cluster: VisibleCluster,
+    Query(query): Query<ChildrenQuery>,
+) -> Result<Json<ChildrenBody>, Problem> {
+    let path = parse_path(&query.path)?;
+    let limit = parse_limit(query.limit, 500)? as u32;
+    let ChildrenQuery { q, sort, values, after, .. } = query;
+    let range = ChildRange { query: q, sort, values, ..ChildRange::first(path, limit) };
+    let revision = cluster.revision();
+    let found = revision.children_after(&range, after.as_deref()).ok_or_else(|| no_node(&range.path))?;
+    let ChildPage { total, sort, rows: items, next } = found;
+    Ok(Json(ChildrenBody { page: Page { revision: revision.id(), total, items, next }, sort }))
 }
 
-fn no_node(path: &ZnodePath) -> Problem {
+pub(super) fn no_node(path: &ZnodePath) -> Problem {
     Problem::new(RefusalCode::NoNode, format!("there is no znode at `{path}`"))
 }

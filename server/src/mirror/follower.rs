@@ -1,55 +1,62 @@
-//! The follower: connects, scans, follows, and after every break in the connection scans again.
+//! Keeps the tree in step with ZooKeeper: connects, scans, follows the changes, and starts again after an interruption.
 //!
-//! Its life is a state machine as a value; recovery is a transition, never a nested loop. Events that happen while a
-//! connection is lost are never delivered (ZOOKEEPER-4698), so every reconnection ends in a rescan, and what happened
-//! in between is a gap in the journal.
+//! Events that happen while the connection is lost are never delivered (ZOOKEEPER-4698). So each interruption ends in a new session,
+//! a new scan, and an entry in the journal that says that events are missing.
 
-mod ear;
-mod live;
-mod pulse;
-
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt;
+use futures::future::{BoxFuture, OptionFuture};
 use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
-use zooscope_model::Roster;
-use zooscope_protocol::{EventKind, Status, ZnodePath};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::info;
+use zooscope_model::{PutResult, SessionReport};
+use zooscope_protocol::{ClusterStatus, EventKind, ZnodePath};
 
-use super::budget::Budget;
-use super::dirty::Dirty;
-use super::scan::{Scanned, scan};
-use super::writer::Writer;
+use super::Writer;
+use super::reader::{FetchedZnode, Reader, denied_record, readable_record, scan};
+use super::throttle::Limits;
+use super::watch::{DirtyPaths, Health, spawn_health_probe, spawn_watch_task};
 use crate::clock;
-use crate::ensemble::{self, Access, Connection, Error, Session};
-use crate::telemetry::chain;
-use ear::Ear;
-use pulse::Pulse;
-
-/// How a follower is to follow.
-#[derive(Debug)]
-pub struct Following {
-    /// How the ensemble is reached, and as whom.
-    pub access: Access,
-    /// The session time-out to ask for.
-    pub session_timeout: Duration,
-    /// What may be asked of the ensemble.
-    pub budget: Arc<Budget>,
-    /// What the servers tell of their sessions.
-    pub roster: watch::Receiver<Arc<Roster>>,
-}
+use crate::config::Cluster;
+use crate::telemetry::error_chain;
+use crate::zookeeper::{ConnectionState, Error, Session, server_version};
 
 /// The shortest and the longest pause between two attempts to connect.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
-/// How long to wait before what cannot work is tried again.
-const GIVEN_UP: Duration = Duration::from_secs(10);
-/// How often the progress of a scan is published.
-const PROGRESS: Duration = Duration::from_millis(200);
+const RECONNECT_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
+/// The pause before the next attempt with a server that is too old.
+const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// How often a cluster that stays disconnected is logged.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Follows one cluster until cancelled.
-pub async fn follow(following: Following, writer: Writer, cancel: CancellationToken) {
-    let mut follower = Follower { following, writer, scanned: false, failed_scans: 0, blind_since: None };
+/// The most paths that are read again at once.
+const MAX_PATHS_AT_ONCE: usize = 2_000;
+const MAX_LISTINGS_PER_SECOND: usize = 20;
+/// How often denied znodes are read again: there is no event for a change of an ACL.
+const DENIED_RETRY_SECONDS: u64 = 30;
+const MAX_DENIED_RETRIES: usize = 200;
+
+/// Follows one cluster until cancelled. `session_reports` are published while it is connected.
+pub async fn follow(
+    cluster: Cluster,
+    writer: Writer,
+    session_reports: watch::Receiver<Arc<SessionReport>>,
+    cancel: CancellationToken,
+) {
+    let mut follower = Follower {
+        cluster,
+        writer,
+        session_reports,
+        has_tree: false,
+        failed_scans: 0,
+        disconnected_since: None,
+        last_warning: None,
+    };
     let mut state = State::Connect { attempt: 0 };
     loop {
         state = tokio::select! {
@@ -61,204 +68,352 @@ pub async fn follow(following: Following, writer: Writer, cancel: CancellationTo
 
 #[derive(Debug)]
 struct Follower {
-    following: Following,
+    cluster: Cluster,
     writer: Writer,
-    /// Whether there is a tree to show; before, the mirror is connecting or scanning, after, at worst stale.
-    scanned: bool,
-    /// How many scans have failed since the last complete one.
+    session_reports: watch::Receiver<Arc<SessionReport>>,
+    /// Whether a scan has completed. After that, a lost connection only makes the mirror stale.
+    has_tree: bool,
+    /// Failed scans since the last complete one.
     failed_scans: u32,
-    /// Since when changes may have been missed.
-    blind_since: Option<Instant>,
+    /// Since when events may be missing.
+    disconnected_since: Option<Instant>,
+    /// The last warning about a failed connection, since the last complete scan.
+    last_warning: Option<Instant>,
 }
 
-/// Where the follower is.
 #[derive(Debug)]
 enum State {
-    /// There is no session.
     Connect {
-        /// How many attempts failed before this one.
         attempt: u32,
     },
-    /// There is a session with a watch, and the tree is to be read.
-    Scan(Followed),
-    /// The tree is read, but for these znodes that may not be read, and every change is followed.
-    Live(Followed, Vec<ZnodePath>),
+    Scan(ActiveSession),
+    /// With the znodes that may not be read.
+    Live(ActiveSession, BTreeSet<ZnodePath>),
 }
 
-/// A session that is being followed. Its tasks end with it.
+/// A session with a watch on the whole tree.
 #[derive(Debug)]
-struct Followed {
+struct ActiveSession {
     session: Session,
-    dirty: Arc<Dirty>,
-    ear: Ear,
-    pulse: Pulse,
+    reader: Arc<Reader>,
+    dirty: Arc<DirtyPaths>,
+    health: watch::Receiver<Health>,
+    _tasks: [AbortOnDropHandle<()>; 2],
+}
+
+/// The answer to a read while the mirror is live.
+enum Answer {
+    Znodes(Vec<(ZnodePath, FetchedZnode)>),
+    Listings(Vec<(ZnodePath, Vec<String>)>),
 }
 
 impl Follower {
     async fn step(&mut self, state: State) -> State {
         match state {
             State::Connect { attempt } => match self.connect().await {
-                Ok(followed) => State::Scan(followed),
+                Ok(active) => State::Scan(active),
                 Err(error) => {
-                    let pause = pause(attempt);
-                    warn!(cluster = self.writer.info().name, attempt, error = %chain(&error), "no session with ZooKeeper");
-                    let (status, sentence) = self.explain(&error, pause);
-                    self.writer.status(status, Some(sentence));
+                    let pause = reconnect_pause(attempt);
+                    self.warn("cannot connect to ZooKeeper", &error);
+                    let (status, sentence) = self.describe_error(&error, pause);
+                    self.writer.set_status(status, Some(sentence));
                     tokio::time::sleep(pause).await;
                     State::Connect { attempt: attempt.saturating_add(1) }
                 }
             },
-            State::Scan(followed) => match self.scan(&followed).await {
-                Ok(denied) => State::Live(followed, denied),
-                Err(error) => self.broken(followed, &error).await,
+            State::Scan(active) => match self.scan(&active).await {
+                Ok(denied) => State::Live(active, denied),
+                Err(error) => self.recover(active, &error).await,
             },
-            State::Live(followed, denied) => {
-                let Following { budget, roster, .. } = &mut self.following;
-                let error = live::run(&mut self.writer, budget, &followed, roster, denied).await;
-                self.blind_since = Some(Instant::now());
-                // Who is behind a session may be another one when the connection is back.
-                self.writer.roster(Arc::default());
-                self.broken(followed, &error).await
+            State::Live(active, denied) => {
+                let error = self.follow_changes(&active, denied).await;
+                self.disconnected_since = Some(Instant::now());
+                // Sessions may have other clients when the connection is back.
+                self.writer.publish_session_report(Arc::default());
+                self.recover(active, &error).await
             }
         }
     }
 
     /// Opens a session and sets its watch.
-    async fn connect(&mut self) -> Result<Followed, ConnectError> {
-        let before = if self.scanned { Status::Stale } else { Status::Connecting };
-        if self.writer.info().status != Status::Failed {
-            self.writer.status(before, self.writer.info().error.clone());
+    async fn connect(&mut self) -> Result<ActiveSession, ConnectError> {
+        if self.writer.info.status != ClusterStatus::Failed {
+            self.writer.set_status(self.disconnected_status(), self.writer.info.error.clone());
         }
-        self.writer.disconnected();
-        let access = &self.following.access;
-        let session = Session::open(access, self.following.session_timeout).await?;
-        self.following.budget.reset();
-        let version = ensemble::server_version(&access.connect).await;
+        self.writer.clear_session();
+        let options = self.cluster.mirror_access.clone();
+        let session = Session::open(&options, self.cluster.session_timeout).await?;
+        let reader = Arc::new(Reader::new(session.clone(), Limits::new(&self.cluster)));
+        let version = server_version(&options.connect).await;
         if session.stat(&ZnodePath::root()).await?.is_none() {
             return Err(ConnectError::NoChroot);
         }
-        let dirty = Arc::new(Dirty::default());
-        let ear = Ear::listen(session.watch().await?, dirty.clone(), self.writer.mirror().journal().clone());
-        info!(cluster = self.writer.info().name, session = %session.id(), version, "connected to ZooKeeper");
-        self.writer.connected(&session, version);
-        let pulse = Pulse::start(session.clone(), self.writer.mirror().clone());
-        Ok(Followed { session, dirty, ear, pulse })
+        let dirty = Arc::new(DirtyPaths::default());
+        let mirror = self.writer.mirror.clone();
+        let watch_task = spawn_watch_task(session.watch().await?, dirty.clone(), mirror.clone());
+        info!(cluster = self.cluster.name, session = %session.id(), version, "connected to ZooKeeper");
+        self.writer.set_reader(&reader, &dirty, version);
+        let (health_probe, health) = spawn_health_probe(session.clone(), mirror);
+        Ok(ActiveSession { session, reader, dirty, health, _tasks: [watch_task, health_probe] })
     }
 
-    /// Reads the whole tree and publishes it, live. Returns the znodes that may not be read.
-    async fn scan(&mut self, followed: &Followed) -> Result<Vec<ZnodePath>, Error> {
-        let before = if self.scanned { Status::Stale } else { Status::Scanning };
-        let why = self.scanned.then(|| "catching up after a lost connection".to_owned());
-        self.writer.status(before, why);
+    /// Reads and publishes the whole tree. Returns the znodes that may not be read.
+    async fn scan(&mut self, active: &ActiveSession) -> Result<BTreeSet<ZnodePath>, Error> {
+        let has_tree = self.has_tree;
+        if has_tree {
+            let why = "catching up after a lost connection".to_owned();
+            self.writer.set_status(ClusterStatus::Stale, Some(why));
+        } else {
+            self.writer.set_status(ClusterStatus::Scanning, None);
+        }
         let started = Instant::now();
-        followed.ear.forget();
-        followed.dirty.clear();
-        let (writer, scanned) = (&mut self.writer, self.scanned);
-        let before = writer.tree().clone();
-        let mut told = started;
-        let budget = &self.following.budget;
-        // The last scan may have failed because an answer was too long.
-        let batch_bytes = budget.batch_bytes() >> self.failed_scans.min(5);
+        active.dirty.reset();
+        let writer = &mut self.writer;
+        let before = writer.tree.clone();
+        let mut reported_at = started;
+        let failed_scans = self.failed_scans;
         self.failed_scans += 1;
-        let Scanned { tree, denied } = scan(&followed.session, budget, batch_bytes, &before, |progress| {
-            writer.heard().answer(clock::now());
-            if !scanned && told.elapsed() >= PROGRESS {
-                told = Instant::now();
-                writer.progress(progress.znodes, progress.expected);
+        let (tree, denied) = scan(&active.reader, failed_scans, &before, |znodes, expected| {
+            writer.mirror.record_answer();
+            if !has_tree && reported_at.elapsed() >= PROGRESS_INTERVAL {
+                reported_at = Instant::now();
+                (writer.info.znodes, writer.info.expected) = (znodes, expected);
+                writer.publish();
             }
         })
         .await?;
         let znodes = tree.len();
-        if let Some(since) = self.blind_since.take().filter(|_| self.scanned) {
-            let differ = zooscope_model::diff(&before, &tree).len();
-            let blind = since.elapsed().as_secs_f64();
-            let note =
-                format!("blind for {blind:.1} s; {differ} znodes differ; what happened between is not known");
-            self.writer.mirror().journal().record(clock::now(), EventKind::Gap, None, None, Some(note));
+        if let Some(since) = self.disconnected_since.take().filter(|_| has_tree) {
+            let changed = zooscope_model::diff(&before, &tree).len();
+            let seconds = since.elapsed().as_secs_f64();
+            let note = format!(
+                "disconnected for {seconds:.1} s; {changed} znodes differ; events in between are missing"
+            );
+            self.writer.mirror.journal().record(EventKind::Gap, None, note);
         }
-        self.scanned = true;
+        self.has_tree = true;
+        self.last_warning = None;
         self.failed_scans = 0;
-        self.writer.replace(tree);
-        let status = match followed.session.connection() {
-            Connection::ReadOnly => Status::ReadOnly,
-            _ => Status::Live,
-        };
-        self.writer.status(status, None);
-        let took = started.elapsed();
-        self.writer.mirror().scanned(took);
-        info!(cluster = self.writer.info().name, znodes, took_ms = took.as_millis(), "scanned the tree");
-        Ok(denied)
+        self.writer.tree = tree;
+        self.writer.set_status(connected_status(&active.session), None);
+        let duration = started.elapsed();
+        self.writer.mirror.record_scan(duration);
+        info!(cluster = self.cluster.name, znodes, took_ms = duration.as_millis(), "scanned the tree");
+        Ok(denied.into_iter().collect())
     }
 
-    /// What follows a broken scan or a broken stream: a session and a watch of their own. The client would resume its
-    /// session and set its watches again by itself, but where the answer to that is lost with the connection no event
-    /// comes any more and nothing tells (seen with zookeeper-client 0.11.2).
-    async fn broken(&mut self, followed: Followed, error: &Error) -> State {
-        let connection = followed.session.connection();
-        warn!(cluster = self.writer.info().name, ?connection, error = %chain(error), "interrupted");
-        drop(followed);
-        if matches!(error, Error::Unsupported) {
-            return State::Connect { attempt: self.give_up(error).await };
+    /// Reads changed znodes again and publishes them, until something fails. Returns the error.
+    async fn follow_changes(&mut self, active: &ActiveSession, mut denied: BTreeSet<ZnodePath>) -> Error {
+        let ActiveSession { session, reader, dirty, .. } = active;
+        let mut health = active.health.clone();
+        // There is at most one read at a time.
+        let mut reading: Option<BoxFuture<'_, Result<Answer, Error>>> = None;
+        // Directories whose children may be incomplete.
+        let mut unchecked = BTreeSet::new();
+        let mut seconds = interval(Duration::from_secs(1));
+        seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut second = 0_u64;
+        loop {
+            tokio::select! {
+                () = dirty.incomplete() => return Error::NoAnswer,
+                Some(answer) = OptionFuture::from(reading.as_mut()), if reading.is_some() => {
+                    reading = None;
+                    match answer {
+                        Ok(Answer::Znodes(znodes)) => {
+                            self.writer.mirror.record_answer();
+                            self.apply(dirty, znodes, &mut unchecked, &mut denied);
+                        }
+                        Ok(Answer::Listings(listings)) => self.mark_differences(dirty, &listings),
+                        Err(error) => return error,
+                    }
+                }
+                () = dirty.changed(), if reading.is_none() => {
+                    let paths = dirty.take(MAX_PATHS_AT_ONCE);
+                    reading = Some(reader.read_znodes(paths).map(|read| read.map(Answer::Znodes)).boxed());
+                }
+                Ok(()) = self.session_reports.changed() => {
+                    let report = self.session_reports.borrow_and_update().clone();
+                    self.writer.publish_session_report(report);
+                }
+                Ok(()) = health.changed() => {
+                    let health = *health.borrow_and_update();
+                    match health {
+                        Health::Healthy => self.writer.set_status(connected_status(session), None),
+                        Health::Unresponsive => {
+                            let why = "ZooKeeper accepts the connection and does not answer.".to_owned();
+                            self.writer.set_status(ClusterStatus::Stale, Some(why));
+                        }
+                        Health::ChrootMissing => return Error::NoNode,
+                    }
+                }
+                _ = seconds.tick() => {
+                    second += 1;
+                    self.writer.tick();
+                    if second.is_multiple_of(DENIED_RETRY_SECONDS) {
+                        denied.iter().take(MAX_DENIED_RETRIES).cloned().for_each(|path| dirty.mark(path));
+                    }
+                    if reading.is_none() && dirty.is_empty() {
+                        let directories = self.take_incomplete(&mut unchecked);
+                        if !directories.is_empty() {
+                            let read = reader.read_children(directories);
+                            reading = Some(read.map(|read| read.map(Answer::Listings)).boxed());
+                        }
+                    }
+                }
+            }
         }
-        let status = if self.scanned { Status::Stale } else { Status::Connecting };
-        self.writer.status(status, Some("The connection to ZooKeeper is lost; trying again.".to_owned()));
-        if matches!(connection, Connection::Connected | Connection::ReadOnly) {
-            // The connection is back already, or the server refused one request: read everything again, not at once.
-            tokio::time::sleep(PAUSES.0).await;
+    }
+
+    /// Publishes the znodes as one revision.
+    fn apply(
+        &mut self,
+        dirty: &DirtyPaths,
+        znodes: Vec<(ZnodePath, FetchedZnode)>,
+        unchecked: &mut BTreeSet<ZnodePath>,
+        denied: &mut BTreeSet<ZnodePath>,
+    ) {
+        let mut changed = false;
+        for (path, znode) in znodes {
+            let (put, children) = match znode {
+                FetchedZnode::Missing => {
+                    denied.remove(&path);
+                    changed |= self.writer.tree.remove(&path);
+                    continue;
+                }
+                FetchedZnode::Readable(data, stat) => {
+                    denied.remove(&path);
+                    (self.writer.tree.put(&path, readable_record(&data, stat)), stat.num_children)
+                }
+                FetchedZnode::Denied(stat) => {
+                    denied.insert(path.clone());
+                    (self.writer.tree.put(&path, denied_record(stat)), 0)
+                }
+            };
+            match put {
+                PutResult::Orphan => {
+                    // The parent has just been created or deleted: read both again.
+                    if let Some(parent) = path.parent() {
+                        dirty.mark(parent);
+                    }
+                    dirty.mark(path);
+                }
+                PutResult::Unchanged => {}
+                PutResult::Created | PutResult::Changed => {
+                    changed = true;
+                    if children > 0 {
+                        unchecked.insert(path);
+                    }
+                }
+            }
+        }
+        if changed {
+            self.writer.publish();
+        }
+    }
+
+    /// Takes directories whose number of children differs from ZooKeeper's although no change is pending. This happens when a
+    /// directory becomes readable.
+    fn take_incomplete(&self, unchecked: &mut BTreeSet<ZnodePath>) -> Vec<ZnodePath> {
+        let is_incomplete = |path: &ZnodePath| {
+            self.writer.tree.get(path).is_some_and(|znode| {
+                usize::try_from(znode.stat().num_children).unwrap_or_default() != znode.child_count()
+            })
+        };
+        std::iter::from_fn(|| unchecked.pop_first())
+            .filter(is_incomplete)
+            .take(MAX_LISTINGS_PER_SECOND)
+            .collect()
+    }
+
+    /// Marks the children that only ZooKeeper or only the mirror has.
+    fn mark_differences(&self, dirty: &DirtyPaths, listings: &[(ZnodePath, Vec<String>)]) {
+        for (path, names) in listings {
+            let Some(znode) = self.writer.tree.get(path) else { continue };
+            let listed: BTreeSet<&str> = names.iter().map(String::as_str).collect();
+            let created = listed.iter().copied().filter(|name| znode.child(name).is_none());
+            let deleted = znode.children().map(|(name, _)| name).filter(|name| !listed.contains(name));
+            for name in created.chain(deleted) {
+                path.child(name).map(|child| dirty.mark(child)).ok();
+            }
+        }
+    }
+
+    /// Prepares a new session. The client would resume the old one and set its watches again, but if the answer to that is lost with
+    /// the connection, no event arrives any more (seen with zookeeper-client 0.11.2).
+    async fn recover(&mut self, active: ActiveSession, error: &Error) -> State {
+        let connection = active.session.connection_state();
+        self.warn("lost the connection to ZooKeeper", error);
+        drop(active);
+        if matches!(error, Error::Unsupported) {
+            let sentence = format!("{error}. Zooscope needs ZooKeeper 3.6 or newer.");
+            self.writer.set_status(ClusterStatus::Failed, Some(sentence));
+            tokio::time::sleep(UNSUPPORTED_PAUSE).await;
+            return State::Connect { attempt: u32::MAX };
+        }
+        let why = "The connection to ZooKeeper is lost; trying again.".to_owned();
+        self.writer.set_status(self.disconnected_status(), Some(why));
+        if matches!(connection, ConnectionState::Connected | ConnectionState::ReadOnly) {
+            // The server refused a request, and may do so again.
+            tokio::time::sleep(RECONNECT_PAUSES.0).await;
         }
         State::Connect { attempt: 0 }
     }
 
-    /// Says that it cannot work so, and waits before it is tried again.
-    async fn give_up(&mut self, error: &Error) -> u32 {
-        let sentence = format!("{error}. Zooscope needs ZooKeeper 3.6 or newer.");
-        self.writer.status(Status::Failed, Some(sentence));
-        tokio::time::sleep(GIVEN_UP).await;
-        u32::MAX
+    fn warn(&mut self, message: &str, error: &dyn std::error::Error) {
+        if self.last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            self.last_warning = Some(Instant::now());
+            let (cluster, servers) = (&self.cluster.name, &self.cluster.mirror_access.connect);
+            tracing::warn!(cluster, %servers, error = %error_chain(error), "{message}");
+        }
     }
 
-    fn explain(&self, error: &ConnectError, pause: Duration) -> (Status, String) {
-        let connect = &self.following.access.connect;
-        let again = format!("Trying again in {:.1} s.", pause.as_secs_f64());
-        match error {
-            ConnectError::NoChroot => (
-                Status::Failed,
-                format!(
-                    "There is no znode `{}`: create it, or correct the chroot in the connect string. {again}",
-                    connect.chroot()
-                ),
-            ),
-            ConnectError::Ensemble(Error::AuthFailed) => {
-                (Status::Failed, format!("ZooKeeper refused the console's credentials. {again}"))
+    fn disconnected_status(&self) -> ClusterStatus {
+        if self.has_tree { ClusterStatus::Stale } else { ClusterStatus::Connecting }
+    }
+
+    fn describe_error(&self, error: &ConnectError, pause: Duration) -> (ClusterStatus, String) {
+        let connect = &self.cluster.mirror_access.connect;
+        let (status, sentence) = match error {
+            ConnectError::NoChroot => {
+                let chroot = connect.chroot();
+                let advice = "create it, or correct the chroot in the connect string";
+                (ClusterStatus::Failed, format!("There is no znode `{chroot}`: {advice}."))
             }
-            ConnectError::Ensemble(Error::Unsupported) => {
-                (Status::Failed, format!("{} {again}", Error::Unsupported))
+            ConnectError::ZooKeeper(Error::AuthFailed) => {
+                (ClusterStatus::Failed, "ZooKeeper refused the console's credentials.".to_owned())
             }
-            ConnectError::Ensemble(_) => {
-                let status = if self.scanned { Status::Stale } else { Status::Connecting };
-                (
-                    status,
-                    format!("No server of `{connect}` answers. Check that ZooKeeper runs there. {again}"),
-                )
+            ConnectError::ZooKeeper(Error::Unsupported) => {
+                (ClusterStatus::Failed, Error::Unsupported.to_string())
             }
-        }
+            ConnectError::ZooKeeper(_) => {
+                let sentence = format!("No server of `{connect}` answers. Check that ZooKeeper runs there.");
+                (self.disconnected_status(), sentence)
+            }
+        };
+        (status, format!("{sentence} Trying again in {:.1} s.", pause.as_secs_f64()))
     }
 }
 
-/// Why there is no session to follow.
 #[derive(Debug, thiserror::Error)]
 enum ConnectError {
     #[error("the chroot does not exist")]
     NoChroot,
-    #[error("the session could not be opened")]
-    Ensemble(#[from] Error),
+    #[error(transparent)]
+    ZooKeeper(#[from] Error),
 }
 
-/// Twice as long each time, and never all consoles at the same moment.
-fn pause(attempt: u32) -> Duration {
-    let doubled = PAUSES.0.saturating_mul(1_u32.checked_shl(attempt.min(16)).unwrap_or(u32::MAX));
+fn connected_status(session: &Session) -> ClusterStatus {
+    match session.connection_state() {
+        ConnectionState::ReadOnly => ClusterStatus::ReadOnly,
+        _ => ClusterStatus::Live,
+    }
+}
+
+/// Doubles with each attempt. The jitter keeps several consoles from connecting at the same moment.
+fn reconnect_pause(attempt: u32) -> Duration {
+    let doubled = RECONNECT_PAUSES.0.saturating_mul(1_u32.checked_shl(attempt.min(16)).unwrap_or(u32::MAX));
     let jitter = 0.75 + f64::from(u32::try_from(clock::now().0 & 0xff).unwrap_or_default()) / 512.0;
-    doubled.min(PAUSES.1).mul_f64(jitter)
+    doubled.min(RECONNECT_PAUSES.1).mul_f64(jitter)
 }
 
 #[cfg(test)]
@@ -266,9 +421,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_and_stay_bounded() {
-        assert!(pause(0) < Duration::from_millis(400));
-        assert!(pause(3) > pause(0));
-        assert!(pause(u32::MAX) <= Duration::from_millis(2_500));
+    fn reconnect_pauses_grow_to_a_limit() {
+        assert!(reconnect_pause(0) < Duration::from_millis(400));
+        assert!(reconnect_pause(3) > reconnect_pause(0));
+        assert!(reconnect_pause(u32::MAX) <= Duration::from_millis(2_500));
     }
 }

@@ -1,83 +1,96 @@
-//! The record of what happened: the newest events, and how many older ones were forgotten.
+//! The newest events, and how many older ones were dropped.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::view;
 use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath, Zxid};
 
-/// A bounded journal. Numbers are given without gaps, so a reader sees what it missed.
+use crate::clock;
+
+/// Events are numbered without gaps, so a reader notices what it missed.
 #[derive(Debug)]
 pub struct Journal {
-    limit: usize,
-    ring: Mutex<VecDeque<Event>>,
+    capacity: usize,
+    events: Mutex<VecDeque<Event>>,
     newest: watch::Sender<u64>,
 }
 
 impl Journal {
-    /// A journal of the newest `limit` events, at least one.
-    pub fn new(limit: usize) -> Self {
-        Self { limit: limit.max(1), ring: Mutex::default(), newest: watch::Sender::new(0) }
+    /// Keeps the newest `capacity` events, at least one.
+    pub fn new(capacity: usize) -> Self {
+        Self { capacity: capacity.max(1), events: Mutex::default(), newest: watch::Sender::new(0) }
     }
 
-    /// Writes an event down.
-    pub fn record(
-        &self,
-        at: Timestamp,
-        kind: EventKind,
-        path: Option<ZnodePath>,
-        zxid: Option<Zxid>,
-        note: Option<String>,
-    ) {
-        let mut ring = self.lock();
+    /// Records an event of the console.
+    pub fn record(&self, kind: EventKind, path: Option<ZnodePath>, note: String) {
+        self.add(|seq, at| Event { seq, at, kind, path, zxid: None, previous_zxid: None, note: Some(note) });
+    }
+
+    /// Records a change of a znode.
+    pub fn record_change(&self, kind: EventKind, path: ZnodePath, zxid: Option<Zxid>, previous_zxid: Zxid) {
+        let previous_zxid = Some(previous_zxid);
+        self.add(|seq, at| Event { seq, at, kind, path: Some(path), zxid, previous_zxid, note: None });
+    }
+
+    fn add(&self, event: impl FnOnce(u64, Timestamp) -> Event) {
+        let mut events = self.events.lock();
         let seq = *self.newest.borrow() + 1;
-        if ring.len() == self.limit {
-            ring.pop_front();
+        if events.len() == self.capacity {
+            events.pop_front();
         }
-        ring.push_back(Event { seq, at, kind, path, zxid, note });
-        // Within the lock, so that the numbers follow each other.
+        events.push_back(event(seq, clock::now()));
+        // Before the lock is released, so that the numbers are announced in order.
         self.newest.send_replace(seq);
     }
 
-    /// The number of the newest event, to be waited on.
+    /// The number of the newest event.
     pub fn newest(&self) -> watch::Receiver<u64> {
         self.newest.subscribe()
     }
 
-    /// Up to `limit` events after number `after`, the oldest first, at or below `path`.
-    pub fn page(&self, after: u64, path: Option<&ZnodePath>, limit: usize) -> JournalPage {
-        let ring = self.lock();
-        let oldest = ring.front().map_or(1, |event| event.seq);
-        let start = ring.partition_point(|event| event.seq <= after);
-        let events = ring.range(start..).filter(|event| concerns(event, path)).take(limit).cloned().collect();
+    /// Up to `limit` events after number `after`, the oldest first, of those at or below `path` that `is_visible` accepts.
+    pub fn page(
+        &self,
+        after: u64,
+        path: Option<&ZnodePath>,
+        limit: usize,
+        is_visible: impl Fn(&Event) -> bool,
+    ) -> JournalPage {
+        let all = self.events.lock();
+        let oldest = all.front().map_or(1, |event| event.seq);
+        let start = all.partition_point(|event| event.seq <= after);
+        let matching = all.range(start..).filter(|event| matches_path(event, path) && is_visible(event));
+        let events = matching.take(limit).cloned().collect();
         JournalPage { events, dropped: oldest.saturating_sub(after + 1), newest: *self.newest.borrow() }
     }
 
-    /// The newest `limit` events at or below `path`.
-    pub fn latest(&self, path: Option<&ZnodePath>, limit: u32) -> view::Journal {
-        let ring = self.lock();
-        let matching = ring.iter().rev().filter(|event| concerns(event, path));
+    /// The newest `limit` events of those at or below `path` that `is_visible` accepts.
+    pub fn latest(
+        &self,
+        path: Option<&ZnodePath>,
+        limit: u32,
+        is_visible: impl Fn(&Event) -> bool,
+    ) -> view::Journal {
+        let all = self.events.lock();
+        let matching = all.iter().rev().filter(|event| matches_path(event, path) && is_visible(event));
         let mut events: Vec<Event> = matching.take(limit as usize).cloned().collect();
         events.reverse();
         view::Journal {
             limit,
-            dropped: ring.front().map_or(0, |event| event.seq - 1),
+            dropped: all.front().map_or(0, |event| event.seq - 1),
             newest: *self.newest.borrow(),
             events,
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Event>> {
-        self.ring.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-/// Whether an event is at or below a znode. What is about no znode concerns everybody.
-fn concerns(event: &Event, path: Option<&ZnodePath>) -> bool {
+/// Events without a path, such as a change of the cluster's status, match every path.
+fn matches_path(event: &Event, path: Option<&ZnodePath>) -> bool {
     match (path, &event.path) {
-        (Some(path), Some(of)) => of.is_within(path),
+        (Some(path), Some(changed)) => changed.is_within(path),
         _ => true,
     }
 }
@@ -87,19 +100,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_forgotten_is_counted() {
+    fn dropped_events_are_counted() {
         let journal = Journal::new(3);
         for n in 1..=5 {
             let path = ZnodePath::parse(&format!("/q/{n}")).unwrap();
-            journal.record(Timestamp(n), EventKind::Created, Some(path), None, None);
+            journal.record_change(EventKind::Created, path, None, Zxid::default());
         }
-        let page = journal.page(0, None, 10);
+        let page = journal.page(0, None, 10, |_| true);
         assert_eq!(page.events.iter().map(|event| event.seq).collect::<Vec<_>>(), [3, 4, 5]);
         assert_eq!((page.dropped, page.newest), (2, 5));
-        assert_eq!(journal.page(3, None, 10).dropped, 0);
-        assert_eq!(journal.page(1, None, 1).dropped, 1);
+        assert_eq!(journal.page(3, None, 10, |_| true).dropped, 0);
+        assert_eq!(journal.page(1, None, 1, |_| true).dropped, 1);
         let one = ZnodePath::parse("/q/4").unwrap();
-        assert_eq!(journal.latest(Some(&one), 10).events.len(), 1);
-        assert_eq!(journal.latest(None, 2).events.iter().map(|event| event.seq).collect::<Vec<_>>(), [4, 5]);
+        assert_eq!(journal.latest(Some(&one), 10, |_| true).events.len(), 1);
+        assert_eq!(
+            journal.latest(None, 2, |_| true).events.iter().map(|event| event.seq).collect::<Vec<_>>(),
+            [4, 5]
+        );
     }
 }

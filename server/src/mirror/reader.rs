@@ -1,29 +1,286 @@
-//! Batched reads: as many in one request as keep its answer of a good size.
+//! Reads znodes in batches, no faster than the cluster's limits allow. [`scan`] reads the whole tree.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
 
-use zooscope_protocol::{Stat, ZnodePath};
+use futures::FutureExt;
+use futures::stream::{FuturesOrdered, StreamExt};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot};
+use zooscope_protocol::{AclEntry, Stat, ZnodePath};
 
-use crate::ensemble::{Error, Read, Reading, Session};
+use super::throttle::{Limits, MAX_REQUESTS_IN_FLIGHT, Throttle};
+use crate::zookeeper::{Error, Read, ReadResult, Session};
 
 /// The most reads in one batch.
 const MAX_READS: usize = 1_000;
-/// The most bytes of paths in one batch. A request over ZooKeeper's 1 MiB is answered by a closed connection.
+/// The most bytes of paths in one batch. ZooKeeper closes the connection if a request is larger than 1 MiB.
 const MAX_REQUEST_BYTES: usize = 256 * 1024;
-/// What a listing costs for each child before any is known: a sequential name with a GUID.
+/// The expected length of a child's name: a sequential name with a GUID.
 const NAME_BYTES: usize = 56;
-/// What a stat and the framing around it cost.
+/// The size of a stat and the framing around it.
 const STAT_BYTES: usize = 88;
 
-/// How large batches may be, learned from the answers.
+/// Reads over one session.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub struct Reader {
+    pub(super) session: Session,
+    in_flight: Semaphore,
+    throttle: Mutex<Throttle>,
+    sizer: Mutex<BatchSizer>,
+}
+
+#[derive(Debug)]
+pub(super) enum FetchedZnode {
+    Readable(Vec<u8>, Stat),
+    /// The console has no read permission.
+    Denied(Stat),
+    Missing,
+}
+
+impl Reader {
+    pub(super) fn new(session: Session, limits: Limits) -> Self {
+        Self {
+            session,
+            in_flight: Semaphore::new(MAX_REQUESTS_IN_FLIGHT),
+            throttle: Mutex::new(Throttle::new(limits)),
+            sizer: Mutex::default(),
+        }
+    }
+
+    pub async fn data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), Error> {
+        self.send(self.session.data(path), |(data, _)| data.len() + STAT_BYTES).await
+    }
+
+    pub async fn acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
+        self.send(self.session.acl_and_stat(path), |_| STAT_BYTES).await
+    }
+
+    /// Errors: those of [`Session::read`].
+    pub(super) async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
+        let results = self.send(self.session.read(reads), |results| answer_bytes(results)).await?;
+        self.sizer.lock().learn(&results);
+        Ok(results)
+    }
+
+    /// Sends a request as soon as the limits allow it. `size` returns the size of the answer.
+    async fn send<T>(
+        &self,
+        request: impl Future<Output = Result<T, Error>>,
+        size: impl FnOnce(&T) -> usize,
+    ) -> Result<T, Error> {
+        let permits = self.throttle.lock().limits().permits();
+        // The semaphore is never closed.
+        let _permits = self.in_flight.acquire_many(permits).await.map_err(|_| Error::NoAnswer)?;
+        let due = self.throttle.lock().due();
+        if let Some(due) = due {
+            tokio::time::sleep_until(due.into()).await;
+        }
+        if self.throttle.lock().needs_probe() {
+            let sent = Instant::now();
+            // If the probe fails, the read that follows fails too and is reported.
+            if self.session.stat(&ZnodePath::root()).await.is_ok() {
+                self.throttle.lock().probed(sent.elapsed());
+            }
+        }
+        let sent = Instant::now();
+        let answer = request.await?;
+        self.throttle.lock().answered(sent, Instant::now(), size(&answer));
+        Ok(answer)
+    }
+
+    /// Reads znodes in as many batches as needed, one after the other.
+    pub(super) async fn read_znodes(
+        &self,
+        paths: Vec<ZnodePath>,
+    ) -> Result<Vec<(ZnodePath, FetchedZnode)>, Error> {
+        let mut pending = VecDeque::from(paths);
+        let mut znodes = Vec::new();
+        while !pending.is_empty() {
+            let batch = self.sizer.lock().next_batch(self.batch_bytes(), &mut pending);
+            let results = self.read(&batch).await?;
+            for (read, result) in batch.into_iter().zip(results) {
+                let (Read::Data(path) | Read::Children(path)) = read;
+                let znode = self.fetched_znode(&path, result).await?;
+                znodes.push((path, znode));
+            }
+        }
+        Ok(znodes)
+    }
+
+    /// Lists directories, one after the other. Those that are gone or not readable are left out.
+    pub(super) async fn read_children(
+        &self,
+        directories: Vec<ZnodePath>,
+    ) -> Result<Vec<(ZnodePath, Vec<String>)>, Error> {
+        let mut listings = Vec::new();
+        for path in directories {
+            match self.read(&[Read::Children(path.clone())]).await?.pop() {
+                Some(ReadResult::Children(names)) => listings.push((path, names)),
+                None | Some(ReadResult::Data(..) | ReadResult::Failed(Error::NoNode | Error::NoAuth)) => {}
+                Some(ReadResult::Failed(error)) => return Err(error),
+            }
+        }
+        Ok(listings)
+    }
+
+    fn batch_bytes(&self) -> usize {
+        self.throttle.lock().limits().batch_bytes()
+    }
+
+    /// Counts the requests of other clients from time to time, because a scan needs no limits without them.
+    async fn detect_other_clients(&self) {
+        if self.throttle.lock().needs_count(Instant::now()) {
+            let count = self.session.count_other_requests().await;
+            self.throttle.lock().counted(Instant::now(), count);
+        }
+    }
+
+    /// The stat of a znode needs no permission, so it is read even if the data is denied.
+    async fn fetched_znode(&self, path: &ZnodePath, result: ReadResult) -> Result<FetchedZnode, Error> {
+        match result {
+            ReadResult::Data(data, stat) => Ok(FetchedZnode::Readable(data, stat)),
+            ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) => Ok(FetchedZnode::Missing),
+            ReadResult::Failed(Error::NoAuth) => {
+                Ok(self.session.stat(path).await?.map_or(FetchedZnode::Missing, FetchedZnode::Denied))
+            }
+            ReadResult::Failed(error) => Err(error),
+        }
+    }
+}
+
+/// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. Returns the tree and the znodes that
+/// may not be read. `progress` gets the number of znodes that were read and that are known. Errors: the first failed request.
+pub(super) async fn scan(
+    reader: &Arc<Reader>,
+    failed_scans: u32,
+    before: &Tree,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<(Tree, Vec<ZnodePath>), Error> {
+    let mut tree = TreeBuilder::new(before);
+    let mut denied = Vec::new();
+    let mut pending = PendingReads::default();
+    pending.znodes.push_back(tree.root());
+    let mut in_flight = FuturesOrdered::new();
+    let mut known = 1;
+    loop {
+        reader.detect_other_clients().await;
+        // The last scan may have failed because an answer was too long.
+        let batch_bytes = reader.batch_bytes() >> failed_scans.min(5);
+        while in_flight.len() < MAX_REQUESTS_IN_FLIGHT && !pending.is_empty() {
+            let batch = reader.sizer.lock().new_batch(batch_bytes);
+            let (reads, purposes) = pending.fill(batch, &tree);
+            let reader = reader.clone();
+            // Spawned, so that it continues while the previous answer is processed. It ends when the scan is dropped.
+            let (task, answer) = async move {
+                let results = reader.read(&reads).await;
+                (reads, purposes, results)
+            }
+            .remote_handle();
+            tokio::spawn(task);
+            in_flight.push_back(answer);
+        }
+        let Some((reads, purposes, results)) = in_flight.next().await else {
+            reader.throttle.lock().stop_counting();
+            return Ok((tree.finish(), denied));
+        };
+        for ((read, purpose), result) in reads.into_iter().zip(purposes).zip(results?) {
+            let (Read::Data(path) | Read::Children(path)) = read;
+            match (purpose, result) {
+                (ReadPurpose::Children(open), ReadResult::Children(names)) => {
+                    let before = pending.znodes.len();
+                    pending.znodes.extend(tree.list(open, names));
+                    known += (pending.znodes.len() - before) as u64;
+                }
+                (ReadPurpose::Children(open), ReadResult::Failed(Error::NoNode | Error::NoAuth)) => {
+                    drop(tree.list(open, Vec::new()));
+                }
+                (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error),
+                (ReadPurpose::Children(_), ReadResult::Data(..)) => {}
+                (ReadPurpose::Data(slot), result) => match reader.fetched_znode(&path, result).await? {
+                    FetchedZnode::Readable(data, stat) if stat.num_children > 0 => {
+                        let count = usize::try_from(stat.num_children).unwrap_or_default();
+                        let open = tree.open(slot, path.clone(), readable_record(&data, stat));
+                        pending.listings.push_back((open, path, count));
+                    }
+                    FetchedZnode::Readable(data, stat) => tree.leaf(slot, readable_record(&data, stat)),
+                    FetchedZnode::Denied(stat) => {
+                        tree.leaf(slot, denied_record(stat));
+                        denied.push(path);
+                    }
+                    FetchedZnode::Missing => tree.missing(slot),
+                },
+            }
+        }
+        progress(tree.count(), known);
+    }
+}
+
+/// What a scan does with the result of a read.
+#[derive(Debug, Clone, Copy)]
+enum ReadPurpose {
+    Data(TreeSlot),
+    Children(OpenDirectory),
+}
+
+/// What a scan has yet to read. Known znodes come before further listings, so that only a few directories are open at once.
+#[derive(Debug, Default)]
+struct PendingReads {
+    znodes: VecDeque<TreeSlot>,
+    /// Directories with their number of children.
+    listings: VecDeque<(OpenDirectory, ZnodePath, usize)>,
+}
+
+impl PendingReads {
+    fn is_empty(&self) -> bool {
+        self.znodes.is_empty() && self.listings.is_empty()
+    }
+
+    fn fill(&mut self, mut batch: Batch, tree: &TreeBuilder) -> (Vec<Read>, Vec<ReadPurpose>) {
+        let (mut reads, mut purposes) = (Vec::new(), Vec::new());
+        while let Some(slot) = self.znodes.front().copied() {
+            let Some(path) = tree.path(slot) else {
+                self.znodes.pop_front();
+                continue;
+            };
+            if !batch.try_add_data(&path) {
+                return (reads, purposes);
+            }
+            self.znodes.pop_front();
+            reads.push(Read::Data(path));
+            purposes.push(ReadPurpose::Data(slot));
+        }
+        while self.listings.front().is_some_and(|(_, path, count)| batch.try_add_children(path, *count)) {
+            if let Some((open, path, _)) = self.listings.pop_front() {
+                reads.push(Read::Children(path));
+                purposes.push(ReadPurpose::Children(open));
+            }
+        }
+        (reads, purposes)
+    }
+}
+
+pub(super) fn readable_record(data: &[u8], stat: Stat) -> Record {
+    let truncated = &data[..data.len().min(Tree::DATA_BYTES)];
+    Record { stat, data: Arc::from(truncated), readable: true }
+}
+
+pub(super) fn denied_record(stat: Stat) -> Record {
+    Record { stat, data: Arc::from([]), readable: false }
+}
+
+/// Puts as many reads into a batch as keep the answer near the target size.
+#[derive(Debug)]
+struct BatchSizer {
+    /// The expected size of a znode's data, learned from the answers.
     data_bytes: usize,
 }
 
-/// A batch that is being put together.
+/// A batch that is being filled.
 #[derive(Debug)]
-pub(super) struct Batch {
+struct Batch {
     data_bytes: usize,
     target_bytes: usize,
     answer: usize,
@@ -31,79 +288,55 @@ pub(super) struct Batch {
     reads: usize,
 }
 
-/// A znode that was read: what it is, or that it is none.
-#[derive(Debug)]
-pub(super) enum Found {
-    /// It is there.
-    Znode(Vec<u8>, Stat),
-    /// It is there, and may not be read.
-    Denied(Stat),
-    /// It is not there.
-    Nothing,
-}
-
-impl Default for Pace {
+impl Default for BatchSizer {
     fn default() -> Self {
-        // Nobody knows yet how large the znodes are, so the first batches are small.
+        // The size of the znodes is not known yet, so the first batches are small.
         Self { data_bytes: 2 * 1024 }
     }
 }
 
-impl Pace {
-    /// An empty batch whose answer is to be of this size.
-    pub(super) fn begin(&self, target_bytes: usize) -> Batch {
+impl BatchSizer {
+    fn new_batch(&self, target_bytes: usize) -> Batch {
         Batch { data_bytes: self.data_bytes, target_bytes, answer: 0, request: 0, reads: 0 }
     }
 
-    /// Takes the next batch off the front: data and stats of znodes of which no size is known.
-    pub(super) fn batch(&self, target_bytes: usize, wanted: &mut VecDeque<ZnodePath>) -> Vec<Read> {
-        let mut batch = self.begin(target_bytes);
+    /// Moves paths from the front of the queue into a batch.
+    fn next_batch(&self, target_bytes: usize, pending: &mut VecDeque<ZnodePath>) -> Vec<Read> {
+        let mut batch = self.new_batch(target_bytes);
         let mut reads = Vec::new();
-        while wanted.front().is_some_and(|path| batch.takes_data(path)) {
-            reads.extend(wanted.pop_front().map(Read::Data));
+        while pending.front().is_some_and(|path| batch.try_add_data(path)) {
+            reads.extend(pending.pop_front().map(Read::Data));
         }
         reads
     }
 
-    /// Learns from the answers of a batch.
-    pub(super) fn learn(&mut self, readings: &[Reading]) {
-        let (mut data, mut znodes) = (0, 0);
-        for reading in readings {
-            if let Reading::Data(bytes, _) = reading {
-                data += bytes.len();
+    fn learn(&mut self, results: &[ReadResult]) {
+        let (mut bytes, mut znodes) = (0, 0);
+        for result in results {
+            if let ReadResult::Data(data, _) = result {
+                bytes += data.len();
                 znodes += 1;
             }
         }
-        if let Some(mean) = data.checked_div(znodes) {
-            // Large znodes are believed at once, small ones slowly.
+        if let Some(mean) = bytes.checked_div(znodes) {
+            // Follow larger znodes at once, smaller ones slowly.
             self.data_bytes = if mean > self.data_bytes { mean } else { (self.data_bytes + mean) / 2 };
         }
     }
 }
 
-/// The size of an answer in bytes.
-pub(super) fn answer_bytes(readings: &[Reading]) -> usize {
-    let bytes = |reading: &Reading| match reading {
-        Reading::Data(data, _) => data.len() + STAT_BYTES,
-        Reading::Children(names) => names.iter().map(|name| name.len() + 4).sum(),
-        Reading::Failed(_) => 0,
-    };
-    readings.iter().map(bytes).sum()
-}
-
 impl Batch {
-    /// Whether the data of one more znode goes into it. The first read always does.
-    pub(super) fn takes_data(&mut self, path: &ZnodePath) -> bool {
-        self.takes(self.data_bytes + STAT_BYTES, path)
+    fn try_add_data(&mut self, path: &ZnodePath) -> bool {
+        self.try_add(self.data_bytes + STAT_BYTES, path)
     }
 
-    /// Whether the names of so many children go into it.
-    pub(super) fn takes_children(&mut self, path: &ZnodePath, count: usize) -> bool {
-        self.takes(count.saturating_mul(NAME_BYTES), path)
+    fn try_add_children(&mut self, path: &ZnodePath, count: usize) -> bool {
+        self.try_add(count.saturating_mul(NAME_BYTES), path)
     }
 
-    fn takes(&mut self, cost: usize, path: &ZnodePath) -> bool {
-        let answer = self.answer.saturating_add(cost);
+    /// Adds a read if there is room for its answer. The first read always fits.
+    fn try_add(&mut self, answer_bytes: usize, path: &ZnodePath) -> bool {
+        let answer = self.answer.saturating_add(answer_bytes);
         let request = self.request + path.as_str().len() + 16;
         let full = answer > self.target_bytes || request > MAX_REQUEST_BYTES || self.reads == MAX_READS;
         if full && self.reads > 0 {
@@ -114,15 +347,13 @@ impl Batch {
     }
 }
 
-/// What the answer for one znode's data means. A znode that may not be read still shows its stat.
-pub(super) async fn found(session: &Session, path: &ZnodePath, reading: Reading) -> Result<Found, Error> {
-    match reading {
-        Reading::Data(data, stat) => Ok(Found::Znode(data, stat)),
-        Reading::Failed(Error::NoNode) => Ok(Found::Nothing),
-        Reading::Failed(Error::NoAuth) => Ok(session.stat(path).await?.map_or(Found::Nothing, Found::Denied)),
-        Reading::Failed(error) => Err(error),
-        Reading::Children(_) => Ok(Found::Nothing),
-    }
+fn answer_bytes(results: &[ReadResult]) -> usize {
+    let bytes = |result: &ReadResult| match result {
+        ReadResult::Data(data, _) => data.len() + STAT_BYTES,
+        ReadResult::Children(names) => names.iter().map(|name| name.len() + 4).sum(),
+        ReadResult::Failed(_) => 0,
+    };
+    results.iter().map(bytes).sum()
 }
 
 #[cfg(test)]
@@ -136,22 +367,22 @@ mod tests {
     }
 
     #[test]
-    fn batches_grow_while_znodes_are_small_and_shrink_at_once_when_they_are_large() {
-        let mut pace = Pace::default();
-        assert!(pace.batch(TARGET, &mut paths(2_000)).len() < 300);
+    fn batch_size_follows_the_size_of_znodes() {
+        let mut sizer = BatchSizer::default();
+        assert!(sizer.next_batch(TARGET, &mut paths(2_000)).len() < 300);
         for _ in 0..12 {
-            pace.learn(&vec![Reading::Data(vec![0; 64], Stat::default()); 100]);
+            sizer.learn(&vec![ReadResult::Data(vec![0; 64], Stat::default()); 100]);
         }
-        assert_eq!(pace.batch(TARGET, &mut paths(2_000)).len(), MAX_READS);
-        pace.learn(&[Reading::Data(vec![0; 1_000_000], Stat::default())]);
-        assert_eq!(pace.batch(TARGET, &mut paths(2_000)).len(), 1);
+        assert_eq!(sizer.next_batch(TARGET, &mut paths(2_000)).len(), MAX_READS);
+        sizer.learn(&[ReadResult::Data(vec![0; 1_000_000], Stat::default())]);
+        assert_eq!(sizer.next_batch(TARGET, &mut paths(2_000)).len(), 1);
     }
 
     #[test]
-    fn a_huge_directory_is_listed_alone() {
-        let mut batch = Pace::default().begin(TARGET);
-        assert!(batch.takes_children(&ZnodePath::root(), 1_000_000));
-        assert!(!batch.takes_children(&ZnodePath::root(), 1));
-        assert!(!batch.takes_data(&ZnodePath::root()));
+    fn huge_directory_is_listed_alone() {
+        let mut batch = BatchSizer::default().new_batch(TARGET);
+        assert!(batch.try_add_children(&ZnodePath::root(), 1_000_000));
+        assert!(!batch.try_add_children(&ZnodePath::root(), 1));
+        assert!(!batch.try_add_data(&ZnodePath::root()));
     }
 }

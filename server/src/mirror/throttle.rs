@@ -1,8 +1,14 @@
-//! Decides when the next request may be sent, from how quickly ZooKeeper answers.
+//! Decides when the next request may be sent, from the requests of other clients and from how quickly ZooKeeper answers.
 
 use std::time::{Duration, Instant};
 
-/// Paces the requests of one session: a short rest after each answer while ZooKeeper is idle, the configured rates while it is busy.
+use crate::config::Cluster;
+
+/// How many requests may be in flight at once if the rate is not limited.
+pub(super) const MAX_REQUESTS_IN_FLIGHT: usize = 4;
+
+/// Paces the requests of one session: a short pause after each answer while ZooKeeper is idle, the configured rates while it is busy,
+/// and no limits during a scan without other clients.
 ///
 /// It measures two latencies. A *probe* is a tiny request that is sent while no other is on its way, so it waits only for the work of
 /// other clients; it is slow if it takes much longer than the fastest one of the session. The latency of a *read* tells how long the
@@ -18,42 +24,101 @@ pub(super) struct Throttle {
     due: Option<Instant>,
     /// Bytes read since the last probe.
     unprobed: usize,
+    /// When to count the requests of other clients next.
+    count_due: Option<Instant>,
+    /// The last count and its time.
+    counted: Option<(Instant, i64)>,
+    /// Whether other clients send hardly any requests.
+    is_only_client: bool,
 }
 
 /// The configured rates.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
-    pub(super) requests_per_second: f64,
-    pub(super) bytes_per_second: f64,
+    requests_per_second: f64,
+    bytes_per_second: f64,
     /// Whether an idle server may be read faster than that.
-    pub(super) adaptive: bool,
+    adaptive: bool,
+}
+
+impl Limits {
+    /// The smallest and the largest size of a batch's answer. Smaller ones cost more round trips, larger ones delay each other.
+    const BATCH_BYTES: (usize, usize) = (16 * 1024, 512 * 1024);
+    /// The smallest size if the rates adapt. A server needs about a quarter of a millisecond for it, so other clients wait no longer.
+    const MIN_ADAPTIVE_BATCH_BYTES: usize = 32 * 1024;
+    /// From this rate on there is no limit.
+    const UNLIMITED: f64 = 10_000.0;
+    const NONE: Self =
+        Self { requests_per_second: f64::INFINITY, bytes_per_second: f64::INFINITY, adaptive: false };
+
+    pub(super) fn new(cluster: &Cluster) -> Self {
+        let requests_per_second = f64::from(cluster.requests_per_second.get());
+        Self {
+            requests_per_second,
+            bytes_per_second: f64::from(cluster.kib_per_second.get()) * 1_024.0,
+            adaptive: cluster.adaptive_rate && requests_per_second < Self::UNLIMITED,
+        }
+    }
+
+    /// The size of answers to aim at.
+    pub(super) fn batch_bytes(&self) -> usize {
+        let (min, max) = Self::BATCH_BYTES;
+        if self.requests_per_second >= Self::UNLIMITED {
+            return max;
+        }
+        let min = if self.adaptive { Self::MIN_ADAPTIVE_BATCH_BYTES } else { min };
+        ((self.bytes_per_second / self.requests_per_second) as usize).clamp(min, max)
+    }
+
+    /// How many of the [`MAX_REQUESTS_IN_FLIGHT`] permits a request needs: all of them if the rate is limited.
+    pub(super) fn permits(&self) -> u32 {
+        if self.requests_per_second >= Self::UNLIMITED { 1 } else { MAX_REQUESTS_IN_FLIGHT as u32 }
+    }
 }
 
 impl Throttle {
-    /// The rest after an answer of an idle server, as a multiple of the time that it worked on it.
-    const REST: f64 = 0.25;
+    /// The pause after an answer of an idle server, as a multiple of the time that the server worked on the answer.
+    const PAUSE_FACTOR: f64 = 1.5;
     /// How much a slow probe adds to the load, and how much a fast one takes away. Up to a quarter of the probes may be slow without
     /// an effect, so a garbage collection now and then doesn't matter.
-    const STEP: (f64, f64) = (0.3, 0.1);
+    const LOAD_STEPS: (f64, f64) = (0.3, 0.1);
     /// A probe is slow if it takes more than this many times as long as the fastest one, and this much more.
-    const SLOW: (f64, Duration) = (2.0, Duration::from_micros(200));
+    const SLOW_PROBE: (f64, Duration) = (2.0, Duration::from_micros(200));
     /// How many bytes are read between two probes.
-    const PROBE_BYTES: usize = 1024 * 1024;
-    /// How many requests may follow each other at once after a pause.
-    const BURST: f64 = 4.0;
+    const BYTES_BETWEEN_PROBES: usize = 1024 * 1024;
+    /// How many requests may be sent without pauses after an idle time.
+    const BURST_REQUESTS: f64 = 4.0;
+    /// The time between the first two counts, and between later ones.
+    const COUNT_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(250));
+    /// With fewer requests of other clients per second, the limits don't apply. A thousand idle sessions send as many heartbeats.
+    const MAX_OTHER_REQUESTS: f64 = 100.0;
 
     pub(super) fn new(limits: Limits) -> Self {
-        Self { limits, idle_latency: None, load: 0.0, due: None, unprobed: 0 }
+        Self {
+            limits,
+            idle_latency: None,
+            load: 0.0,
+            due: None,
+            unprobed: 0,
+            count_due: limits.adaptive.then(Instant::now),
+            counted: None,
+            is_only_client: false,
+        }
     }
 
-    /// When the next request may be sent; `None` if at once.
+    /// The limits that apply now.
+    pub(super) fn limits(&self) -> Limits {
+        if self.is_only_client { Limits::NONE } else { self.limits }
+    }
+
+    /// When the next request may be sent; `None` if immediately.
     pub(super) fn due(&self) -> Option<Instant> {
         self.due
     }
 
     /// Whether to send a probe before the next read.
     pub(super) fn needs_probe(&self) -> bool {
-        self.limits.adaptive && (self.idle_latency.is_none() || self.unprobed >= Self::PROBE_BYTES)
+        self.limits().adaptive && (self.idle_latency.is_none() || self.unprobed >= Self::BYTES_BETWEEN_PROBES)
     }
 
     /// Learns from the latency of a probe.
@@ -61,24 +126,45 @@ impl Throttle {
         self.unprobed = 0;
         let idle = self.idle_latency.map_or(latency, |idle| idle.min(latency));
         self.idle_latency = Some(idle);
-        let is_slow = latency > idle.mul_f64(Self::SLOW.0) + Self::SLOW.1;
-        let step = if is_slow { Self::STEP.0 } else { -Self::STEP.1 };
+        let is_slow = latency > idle.mul_f64(Self::SLOW_PROBE.0) + Self::SLOW_PROBE.1;
+        let step = if is_slow { Self::LOAD_STEPS.0 } else { -Self::LOAD_STEPS.1 };
         self.load = (self.load + step).clamp(0.0, 1.0);
+    }
+
+    /// Whether a scan should count the requests of other clients.
+    pub(super) fn needs_count(&self, now: Instant) -> bool {
+        self.count_due.is_some_and(|due| due <= now)
+    }
+
+    /// Learns from the count; `None` if it is unknown.
+    pub(super) fn counted(&mut self, now: Instant, count: Option<i64>) {
+        let Some(count) = count else { return self.stop_counting() };
+        let (first, later) = Self::COUNT_INTERVALS;
+        self.count_due = Some(now + if self.counted.is_none() { first } else { later });
+        self.is_only_client = self.counted.replace((now, count)).is_some_and(|(at, before)| {
+            let seconds = now.saturating_duration_since(at).as_secs_f64();
+            (count.wrapping_sub(before) as f64) < Self::MAX_OTHER_REQUESTS * seconds
+        });
+    }
+
+    /// Applies the configured limits from now on.
+    pub(super) fn stop_counting(&mut self) {
+        (self.count_due, self.is_only_client) = (None, false);
     }
 
     /// Accounts for an answer of this size.
     pub(super) fn answered(&mut self, sent: Instant, now: Instant, bytes: usize) {
         self.unprobed = self.unprobed.saturating_add(bytes);
-        let Limits { requests_per_second, bytes_per_second, adaptive } = self.limits;
+        let Limits { requests_per_second, bytes_per_second, adaptive } = self.limits();
         let interval = 1.0 / requests_per_second;
         let mut spacing = interval.max(bytes as f64 / bytes_per_second);
         if let Some(idle) = self.idle_latency.filter(|_| adaptive) {
             let latency = now.saturating_duration_since(sent);
-            let shortest = latency + latency.saturating_sub(idle).mul_f64(Self::REST);
+            let shortest = latency + latency.saturating_sub(idle).mul_f64(Self::PAUSE_FACTOR);
             let gain = spacing - shortest.as_secs_f64();
             spacing -= gain.max(0.0) * (1.0 - self.load);
         }
-        let earliest = sent.checked_sub(Duration::from_secs_f64(interval * (Self::BURST - 1.0)));
+        let earliest = sent.checked_sub(Duration::from_secs_f64(interval * (Self::BURST_REQUESTS - 1.0)));
         self.due = Some(self.due.max(earliest).unwrap_or(sent) + Duration::from_secs_f64(spacing));
     }
 }
@@ -133,7 +219,7 @@ mod tests {
         Duration::ZERO
     }
 
-    /// One of four requests finds no other before it.
+    /// One in four requests doesn't have to wait.
     fn busy(request: u32) -> Duration {
         Duration::from_micros(700) * (mixed(request) % 4)
     }
@@ -151,8 +237,8 @@ mod tests {
     #[test]
     fn idle_server_is_read_faster_than_configured() {
         let rate = Server::new().read(&mut Throttle::new(LIMITS), SECOND, idle);
-        // Without any rest it would be 6.7.
-        assert!(rate > 4.0, "{rate}");
+        // Without pauses it would be 6.7.
+        assert!(rate > 2.5, "{rate}");
     }
 
     #[test]
@@ -172,14 +258,14 @@ mod tests {
         assert!(rate < 1.3, "after 200 ms of load: {rate}");
         server.read(&mut throttle, SECOND, idle);
         let rate = server.read(&mut throttle, SECOND, idle);
-        assert!(rate > 4.0, "a second after the load: {rate}");
+        assert!(rate > 2.5, "a second after the load: {rate}");
     }
 
     #[test]
     fn rare_slow_answers_do_not_matter() {
         let (mut server, mut throttle) = (Server::new(), Throttle::new(LIMITS));
         let rate = server.read(&mut throttle, SECOND, garbage_collections);
-        assert!(rate > 2.5, "{rate}");
+        assert!(rate > 1.8, "{rate}");
     }
 
     #[test]
@@ -187,6 +273,43 @@ mod tests {
         let limits = Limits { adaptive: false, ..LIMITS };
         let rate = Server::new().read(&mut Throttle::new(limits), SECOND, idle);
         assert!((0.95..1.02).contains(&rate), "{rate}");
+    }
+
+    #[test]
+    fn scan_without_other_clients_is_unlimited() {
+        let (start, mut throttle) = (Instant::now(), Throttle::new(LIMITS));
+        let mut is_unlimited_after = |millis, count| {
+            throttle.counted(start + Duration::from_millis(millis), count);
+            throttle.limits().permits() == 1
+        };
+        assert!(!is_unlimited_after(0, Some(1_000)), "one count tells nothing");
+        assert!(is_unlimited_after(100, Some(1_005)));
+        assert!(!is_unlimited_after(350, Some(1_130)), "500 requests a second");
+        assert!(is_unlimited_after(600, Some(1_128)), "own requests may be counted a little late");
+        assert!(!is_unlimited_after(850, None));
+        assert!(!throttle.needs_count(start + SECOND * 10));
+    }
+
+    #[test]
+    fn limits_apply_at_once_when_other_clients_appear() {
+        let (mut server, mut throttle) = (Server::new(), Throttle::new(LIMITS));
+        server.read(&mut throttle, SECOND / 10, idle);
+        throttle.is_only_client = true;
+        let rate = server.read(&mut throttle, SECOND, idle);
+        assert!(rate > 6.0, "{rate}");
+        throttle.is_only_client = false;
+        assert!(throttle.needs_probe() && throttle.due().is_none_or(|due| due <= server.now));
+    }
+
+    #[test]
+    fn batch_size_follows_from_the_rates_within_bounds() {
+        let batch_bytes = |requests_per_second, kib| {
+            let bytes_per_second = f64::from(kib) * 1_024.0;
+            Limits { requests_per_second, bytes_per_second, adaptive: false }.batch_bytes()
+        };
+        assert_eq!(batch_bytes(500.0, 16_384), 33_554);
+        assert_eq!(batch_bytes(500.0, 1), 16 * 1024);
+        assert_eq!(batch_bytes(f64::from(u32::MAX), u32::MAX), 512 * 1024);
     }
 
     #[test]

@@ -1,0 +1,222 @@
+//! Replaces ACLs. ZooKeeper has no transactions for that, so each is a request of its own, without a commit marker.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::{StreamExt as _, stream};
+use sha1::{Digest as _, Sha1};
+use zooscope_protocol::action::ExpectedZnode;
+use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
+
+use super::commit_marker::{Evidence, not_committed};
+use super::executor::{Committed, Failure, MAX_PIPELINED, Verdict};
+use super::failpoint::reach;
+use crate::audit::{AuditLog, ZnodeSnapshot};
+use crate::telemetry::error_chain;
+use crate::zookeeper::{Error, Session};
+
+#[derive(Debug, Clone)]
+pub(super) struct AclChange {
+    znode: ExpectedZnode,
+    /// The version before the change.
+    version: i32,
+    /// Without password hashes if it comes from the audit log.
+    acl: Vec<AclEntry>,
+}
+
+/// Saves the old ACLs, then replaces them. Those that have changed since the plan are skipped, unless all have.
+pub(super) async fn replace_acls(
+    session: &Session,
+    changes: &[AclChange],
+    audit_id: &str,
+    audit: &AuditLog,
+) -> Result<Committed, Failure> {
+    let (mut unchanged, mut saved, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
+    let reads: Vec<_> = changes.iter().map(|change| change.clone().read_old(session.clone())).collect();
+    let mut reads = stream::iter(reads).buffered(MAX_PIPELINED);
+    for change in changes {
+        let Some(old) = reads.next().await else { break };
+        match old {
+            Ok(old) => {
+                unchanged.push(change);
+                saved.push(old);
+            }
+            Err(Failure::Refused { refusal, .. }) if refusal.code != RefusalCode::Unreachable => {
+                skipped.push((change.znode.path.clone(), refusal));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    if !saved.is_empty() {
+        audit.save_snapshots(audit_id, saved).await.map_err(Refusal::from)?;
+    }
+    reach("kept").await;
+    reach("read_again").await;
+    let writes: Vec<_> = unchanged.iter().map(|&change| change.clone().write(session.clone())).collect();
+    let mut writes = stream::iter(writes).buffered(MAX_PIPELINED);
+    for change in unchanged {
+        let Some(written) = writes.next().await else { break };
+        match written {
+            Ok(()) => {}
+            Err(Failure::Refused { refusal, .. }) => skipped.push((change.znode.path.clone(), refusal)),
+            // Other requests may have been lost, too.
+            Err(Failure::Unknown(_)) => return Err(Failure::Unknown(Evidence::Acls(changes.to_vec()))),
+        }
+    }
+    reach("committed").await;
+    match skipped.first() {
+        Some((_, refusal)) if skipped.len() == changes.len() => Err(refusal.clone().into()),
+        _ => Ok(Committed { skipped, ..Committed::default() }),
+    }
+}
+
+/// Determines which ACLs were replaced after a reply was lost.
+pub(super) async fn decide(session: &Session, changes: &[AclChange]) -> Result<Verdict, Error> {
+    session.sync().await?;
+    let (mut skipped, mut is_certain) = (Vec::new(), true);
+    for change in changes {
+        let refusal = match change.was_executed(session).await? {
+            Some(true) => continue,
+            Some(false) => {
+                let detail = "the connection was lost before the ACL was replaced";
+                Refusal::new(RefusalCode::Unreachable, detail)
+            }
+            None => {
+                is_certain = false;
+                let detail =
+                    "the connection was lost, and the znode has changed since, so the result is unknown";
+                Refusal::new(RefusalCode::Changed, detail)
+            }
+        };
+        skipped.push((change.znode.path.clone(), refusal));
+    }
+    Ok(if skipped.len() < changes.len() {
+        Verdict::Done(Committed { skipped, ..Committed::default() })
+    } else if is_certain {
+        not_committed()
+    } else {
+        Verdict::Undecidable
+    })
+}
+
+impl AclChange {
+    /// `None` if the plan does something else.
+    pub(super) fn all_of(plan: &Plan) -> Option<Vec<Self>> {
+        let change = |(step, znode): (&Step, &ExpectedZnode)| match step {
+            Step::SetAcl { path: _, acl_version, acl } => {
+                Some(Self { znode: znode.clone(), version: *acl_version, acl: acl.clone() })
+            }
+            _ => None,
+        };
+        let changes: Option<Vec<Self>> = plan.steps.iter().zip(&plan.identities).map(change).collect();
+        changes.filter(|changes| !changes.is_empty())
+    }
+
+    /// Checks that it is the planned znode with the planned ACL. Its data may have changed.
+    pub(super) fn verify(&self, stat: &Stat) -> Result<(), Refusal> {
+        if stat.czxid == self.znode.czxid && stat.aversion == self.version {
+            return Ok(());
+        }
+        Err(acl_changed(&self.znode.path))
+    }
+
+    async fn read_old(self, session: Session) -> Result<ZnodeSnapshot, Failure> {
+        let (acl, stat) = session.acl_and_stat(&self.znode.path).await?;
+        self.verify(&stat)?;
+        // The data stays in ZooKeeper.
+        Ok(ZnodeSnapshot { path: self.znode.path, data: Vec::new(), acl, stat })
+    }
+
+    async fn write(self, session: Session) -> Result<(), Failure> {
+        let path = &self.znode.path;
+        // ZooKeeper compares only the version of the ACL, which may be the same if the znode was deleted and created again.
+        let stat = session.stat(path).await?.ok_or(Error::NoNode)?;
+        self.verify(&stat)?;
+        let written = session.set_acl(path, &self.acl, self.version).await;
+        match written {
+            Ok(_) => Ok(()),
+            Err(error) if error.is_refusal() => Err(error.into()),
+            Err(error) => {
+                tracing::warn!(error = %error_chain(&error), "the outcome is unknown");
+                Err(Failure::Unknown(Evidence::Acls(vec![self])))
+            }
+        }
+    }
+
+    /// The version of the ACL shows whether it was replaced. `None` if it has changed again.
+    async fn was_executed(&self, session: &Session) -> Result<Option<bool>, Error> {
+        let path = &self.znode.path;
+        let stat = session.stat(path).await?.filter(|stat| stat.czxid == self.znode.czxid);
+        let Some(stat) = stat else { return Ok(None) };
+        if stat.aversion == self.version {
+            // The request may still be on its way. It fails after the version has changed.
+            let write_back = async { session.set_acl(path, &session.acl(path).await?, self.version).await };
+            return match write_back.await {
+                // Without ADMIN, the request fails, too.
+                Ok(_) | Err(Error::NoAuth) => Ok(Some(false)),
+                Err(error) => Err(error),
+            };
+        }
+        if stat.aversion != self.version.wrapping_add(1) {
+            return Ok(None);
+        }
+        match session.acl(path).await {
+            Ok(acl) => Ok(Some(without_hashes(&acl) == without_hashes(&self.acl))),
+            // The console may have lost access by this change.
+            Err(Error::NoAuth) => Ok(Some(true)),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+pub(super) fn acl_changed(path: &ZnodePath) -> Refusal {
+    Refusal::new(RefusalCode::Changed, format!("the ACL of `{path}` has changed since; look at it again"))
+}
+
+fn without_hashes(acl: &[AclEntry]) -> Vec<AclEntry> {
+    let mut acl = acl.to_vec();
+    acl.iter_mut().for_each(AclEntry::remove_password_hash);
+    acl
+}
+
+/// Replaces passwords by their hashes, so that they are in no plan and no log.
+pub(super) fn hash_passwords(acl: Vec<AclEntry>) -> Result<Vec<AclEntry>, Refusal> {
+    acl.into_iter().map(hash_password).collect()
+}
+
+fn hash_password(entry: AclEntry) -> Result<AclEntry, Refusal> {
+    if entry.scheme != "password" {
+        return Ok(entry);
+    }
+    match entry.id.split_once(':') {
+        // ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.
+        Some((user, password)) if !user.is_empty() && !password.is_empty() => {
+            let id = format!("{user}:{}", STANDARD.encode(Sha1::digest(&entry.id)));
+            Ok(AclEntry { scheme: "digest".to_owned(), id, ..entry })
+        }
+        _ => {
+            let detail = "the id of the scheme `password` must be `USER:PASSWORD`";
+            Err(Refusal::new(RefusalCode::BadRequest, detail))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn password_is_hashed_like_zookeeper_does() {
+        let entry = |scheme: &str, id: &str| AclEntry {
+            scheme: scheme.to_owned(),
+            id: id.to_owned(),
+            permissions: 1,
+        };
+        // The example of ZooKeeper's programmer's guide.
+        let hashed = hash_password(entry("password", "super:admin")).unwrap();
+        assert_eq!(hashed, entry("digest", "super:xQJmxLMiHGwaqBvst5y6rkB6HQs="));
+        assert_eq!(hash_password(entry("sasl", "ana")).unwrap(), entry("sasl", "ana"));
+        for id in ["ana", "ana:", ":secret"] {
+            assert!(!hash_password(entry("password", id)).unwrap_err().detail.contains(id), "{id}");
+        }
+    }
+}

@@ -1,0 +1,524 @@
+//! Plans a bulk job: selects the items and plans each of them. Refused items are left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use zooscope_model::{Revision, TreeLimit, Znode, acl_tree, deletable_tree, plan, views};
+use zooscope_protocol::action::{Batch, Confirmation, ExcludedZnode, Restore, ReturnPosition, SetAcl};
+use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::bulk::{
+    BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob, SelectedTree, Selection,
+};
+use zooscope_protocol::{
+    Action, Item, Plan, PlanMessage, Refusal, RefusalCode, Stat, Target, ZnodePath, Zxid,
+};
+
+use super::{Batching, BulkItem, BulkJob};
+use crate::actions::acl::hash_passwords;
+use crate::actions::executor::read_stats;
+use crate::actions::planner::resolve_due;
+use crate::app::ClusterContext;
+use crate::auth::policy::Requirements;
+use crate::auth::{Permission, Visibility, permission};
+use crate::secret::sha256;
+
+const MAX_REFUSED_LISTED: usize = 1_000;
+/// ZooKeeper's limit of 1 MiB for a transaction, less the overhead of the writes.
+const MAX_BATCH_BYTES: usize = 800 * 1024;
+
+/// A job without what follows from its items.
+struct JobDraft {
+    action: BulkAction,
+    batching: Batching,
+    subject: ZnodePath,
+    items: Vec<BulkItem>,
+    /// What the items are called.
+    unit: &'static str,
+    affected_paths: BTreeSet<ZnodePath>,
+    refused: Vec<ExcludedZnode>,
+    warnings: Vec<PlanMessage>,
+    effects: Vec<PlanMessage>,
+}
+
+impl ClusterContext {
+    /// Returns also what the policy requires to start the job.
+    pub(super) async fn plan_job(
+        &self,
+        mut request: BulkRequest,
+    ) -> Result<(BulkJob, Requirements), Refusal> {
+        request.action = resolve_action(request.action)?;
+        // Any item shows which permission and which data the action needs.
+        let item = Target { path: ZnodePath::root(), czxid: Zxid(0), version: 0, session: None };
+        let sample = match (&request.select, request.action.for_item(item)) {
+            (Selection::Job(SelectedJob { job }), None) => return self.plan_job_restoration(job).await,
+            (Selection::Tree(_), Some(sample @ (Action::Delete(_) | Action::SetAcl(_)))) => sample,
+            (Selection::Items(_) | Selection::Queue(_), Some(sample))
+                if !matches!(sample, Action::SetAcl(_)) =>
+            {
+                sample
+            }
+            _ => {
+                let detail = "`set_acl` needs a `tree`, and `restore` a `job`; of the other actions, only `delete` accepts a `tree`";
+                return Err(Refusal::new(RefusalCode::BadRequest, detail));
+            }
+        };
+        let sample = Action::Batch(Batch { actions: vec![sample] });
+        // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+        self.check_selection(&Permission::for_action(&sample), &request.select)?;
+        let revision = self.live_revision(&sample).await?;
+        let acl_versions = self.read_acl_versions(&revision, &request).await?;
+        let context = self.clone();
+        let planning = tokio::task::spawn_blocking(move || match &request.select {
+            Selection::Tree(SelectedTree { tree }) => {
+                context.plan_tree(&revision, tree, request.action, &acl_versions)
+            }
+            _ => context.plan_items(&revision, &request),
+        });
+        planning.await.unwrap_or_else(|error| {
+            tracing::error!(%error, "the planning of a bulk job crashed");
+            Err(Refusal::new(RefusalCode::Internal, "an internal error; see the server's log"))
+        })
+    }
+
+    fn plan_items(
+        &self,
+        revision: &Revision,
+        request: &BulkRequest,
+    ) -> Result<(BulkJob, Requirements), Refusal> {
+        let visibility = self.app.authorizer.visibility(&self.principal, self.name());
+        let max_items = self.app.config.limits.bulk_items;
+        let targets = select_targets(revision, &request.select, max_items, &visibility)?;
+        let action = request.action.clone();
+        let (mut items, mut refused) = (Vec::new(), Vec::new());
+        let (mut subject, mut warnings): (Option<ZnodePath>, Vec<PlanMessage>) = (None, Vec::new());
+        let (mut affected_paths, mut requirements) = (BTreeSet::new(), Requirements::default());
+        for target in targets {
+            let path = target.path.clone();
+            let Some(item) = action.for_item(target) else { continue };
+            match self.plan_item(revision, &item) {
+                Ok((action, plan, required)) => {
+                    affected_paths.extend(permission::affected_paths(&plan));
+                    requirements.merge(&required);
+                    subject = Some(common_ancestor(subject, plan.subject));
+                    merge_messages(&mut warnings, plan.warnings);
+                    items.push(BulkItem { action, bytes: estimated_bytes(revision, &path) });
+                }
+                // Hidden items are not even mentioned.
+                Err(_) if !visibility.can_see(&path) => {}
+                Err(Refusal { code, detail }) => refused.push(ExcludedZnode { path, code, detail }),
+            }
+        }
+        let Some(subject) = subject else {
+            return Err(match refused.first() {
+                Some(ExcludedZnode { path, code, detail }) => {
+                    Refusal::new(*code, format!("all items were refused; the first, `{path}`: {detail}"))
+                }
+                None => Refusal::new(
+                    RefusalCode::BadRequest,
+                    "no items are selected; select some, or change the filter",
+                ),
+            });
+        };
+        let (batching, effects) = (Batching::Items, vec![effect(&action)]);
+        let unit = "items";
+        let draft =
+            JobDraft { action, batching, subject, items, unit, affected_paths, refused, warnings, effects };
+        Ok((self.new_job(draft), requirements))
+    }
+
+    /// The current versions of the ACLs that a job replaces. The mirror may not know them, because a changed ACL fires no watch.
+    async fn read_acl_versions(
+        &self,
+        revision: &Revision,
+        request: &BulkRequest,
+    ) -> Result<BTreeMap<ZnodePath, i32>, Refusal> {
+        let (BulkAction::SetAcl { acl_version, .. }, Selection::Tree(SelectedTree { tree })) =
+            (&request.action, &request.select)
+        else {
+            return Ok(BTreeMap::new());
+        };
+        self.check_acl_version(&tree.path, *acl_version).await?;
+        let Some(session) = self.mirror().session() else { return Ok(BTreeMap::new()) };
+        let znodes = revision.tree.subtree(&tree.path).take(SetAcl::MAX_ZNODES);
+        let paths: Vec<ZnodePath> = znodes.map(|(path, _)| path).collect();
+        let stats = read_stats(&session, paths.clone()).await;
+        let versions = paths.into_iter().zip(stats);
+        Ok(versions.filter_map(|(path, stat)| Some((path, stat.ok()??.aversion))).collect())
+    }
+
+    /// Plans to delete a subtree, or to replace its ACLs.
+    fn plan_tree(
+        &self,
+        revision: &Revision,
+        target: &Target,
+        action: BulkAction,
+        acl_versions: &BTreeMap<ZnodePath, i32>,
+    ) -> Result<(BulkJob, Requirements), Refusal> {
+        let (tree, permission) = match action.for_item(target.clone()) {
+            Some(Action::SetAcl(action)) => (acl_tree(revision, &action)?, Permission::SetAcl),
+            _ => (deletable_tree(revision, target, TreeLimit::BULK)?, Permission::Delete),
+        };
+        let (principal, cluster) = (&self.principal, self.name());
+        let permissions = BTreeSet::from([permission]);
+        let znodes = || tree.znodes.iter().map(|(path, _)| path);
+        let affected_paths = znodes().cloned().chain(target.path.parent()).collect();
+        let authorizer = &self.app.authorizer;
+        let requirements = authorizer.check(principal, &permissions, &affected_paths, cluster)?;
+        authorizer.check_hands_off(principal, &permissions, znodes(), cluster, &tree.warnings)?;
+        let item = |(path, znode): &(ZnodePath, &Znode)| {
+            let Stat { czxid, version, data_length, aversion, .. } = *znode.stat();
+            let target = Target { path: path.clone(), czxid, version, session: znode.stat().owner() };
+            let (action, data_length) = match action.for_item(target)? {
+                Action::SetAcl(set_acl) => {
+                    let acl_version = acl_versions.get(path).copied().unwrap_or(aversion);
+                    (Action::SetAcl(SetAcl { acl_version, ..set_acl }), 0)
+                }
+                other => (other, data_length),
+            };
+            let bytes = usize::try_from(data_length).unwrap_or(0) + path.as_str().len();
+            Some(BulkItem { action, bytes })
+        };
+        let draft = JobDraft {
+            batching: Batching::Subtree,
+            subject: target.path.clone(),
+            // Children come before their parents.
+            items: tree.znodes.iter().rev().filter_map(item).collect(),
+            action,
+            unit: "znodes",
+            affected_paths,
+            refused: Vec::new(),
+            warnings: tree.warnings,
+            effects: tree.effects,
+        };
+        Ok((self.new_job(draft), requirements))
+    }
+
+    /// Plans to restore the transactions of an earlier job. Each is planned again right before its execution.
+    async fn plan_job_restoration(&self, job: &str) -> Result<(BulkJob, Requirements), Refusal> {
+        let (authorizer, permissions) = (&self.app.authorizer, BTreeSet::from([Permission::Restore]));
+        authorizer.check_anywhere(&self.principal, &permissions, self.name())?;
+        let mut transactions = self.app.audit.job_transactions(job).await?;
+        transactions.retain(|entry| entry.cluster == self.name());
+        let paths = transactions.iter().filter_map(|entry| ZnodePath::parse(entry.path.as_deref()?).ok());
+        let subject = paths.fold(None, |subject, path| Some(common_ancestor(subject, path)));
+        let subject = subject.ok_or_else(|| {
+            let detail =
+                "the audit log has no bulk job with this digest in this cluster that can be restored";
+            Refusal::new(RefusalCode::NothingKept, detail)
+        })?;
+        let affected_paths = std::iter::once(subject.clone()).chain(subject.parent()).collect();
+        let requirements = authorizer.check(&self.principal, &permissions, &affected_paths, self.name())?;
+        let item = |AuditEntry { audit_id, .. }| BulkItem {
+            action: Action::Restore(Restore { audit_id }),
+            bytes: 0,
+        };
+        let draft = JobDraft {
+            action: BulkAction::Restore {},
+            batching: Batching::Single,
+            subject,
+            items: transactions.into_iter().map(item).collect(),
+            unit: "transactions",
+            affected_paths,
+            refused: Vec::new(),
+            warnings: Vec::new(),
+            effects: vec![effect(&BulkAction::Restore {})],
+        };
+        Ok((self.new_job(draft), requirements))
+    }
+
+    fn new_job(&self, draft: JobDraft) -> BulkJob {
+        let JobDraft {
+            mut action,
+            batching,
+            subject,
+            items,
+            unit,
+            affected_paths,
+            mut refused,
+            warnings,
+            mut effects,
+        } = draft;
+        let to_u32 = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let (count, refused_count) = (to_u32(items.len()), to_u32(refused.len()));
+        refused.truncate(MAX_REFUSED_LISTED);
+        let batches = batching.batch_count(&items);
+        let transactions =
+            if batches == 1 { "one transaction".to_owned() } else { format!("{batches} transactions") };
+        effects.push(match action {
+            BulkAction::SetAcl { .. } => effect(&action),
+            _ => PlanMessage::new(
+                "in_batches",
+                format!("This takes at least {transactions}. Changed {unit} are skipped."),
+            ),
+        });
+        let digest = plan_digest((self.name(), &self.principal.subject), &action, &items);
+        action.remove_password_hashes();
+        let plan = BulkPlan {
+            digest,
+            batches,
+            effects,
+            action,
+            subject,
+            count,
+            refused,
+            refused_count,
+            warnings,
+            confirm: Confirmation { what: format!("the number of {unit}"), expected: count.to_string() },
+        };
+        BulkJob {
+            cluster: self.name().to_owned(),
+            subject: self.principal.subject.clone(),
+            plan,
+            batching,
+            items,
+            affected_paths,
+            planned_at: Instant::now(),
+            progress: Mutex::default(),
+        }
+    }
+
+    fn plan_item(
+        &self,
+        revision: &Revision,
+        action: &Action,
+    ) -> Result<(Action, Plan, Requirements), Refusal> {
+        let action = self.resolve_defaults(revision, action)?;
+        // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+        self.check_action(&action)?;
+        let plan = plan(revision, self.name(), &action)?;
+        let requirements = self.check_plan(&plan)?;
+        Ok((action, plan, requirements))
+    }
+
+    /// Refuses people who have the permission neither for the queue nor for any of the selected items.
+    fn check_selection(
+        &self,
+        permissions: &BTreeSet<Permission>,
+        selection: &Selection,
+    ) -> Result<(), Refusal> {
+        let check = |path: &ZnodePath| {
+            let paths = BTreeSet::from([path.clone()]);
+            self.app.authorizer.check(&self.principal, permissions, &paths, self.name()).map(drop)
+        };
+        match selection {
+            Selection::Queue(filter) => check(&filter.queue),
+            Selection::Tree(SelectedTree { tree }) => check(&tree.path),
+            Selection::Job(_) => Ok(()),
+            Selection::Items(SelectedItems { targets }) => {
+                let mut checked = targets.iter().map(|target| check(&target.path));
+                let first = checked.next().unwrap_or(Ok(()));
+                if first.is_err() && checked.any(|result| result.is_ok()) { Ok(()) } else { first }
+            }
+        }
+    }
+}
+
+/// Replaces `now` by the current time, so that all items get the same, and passwords by their hashes.
+fn resolve_action(action: BulkAction) -> Result<BulkAction, Refusal> {
+    Ok(match action {
+        BulkAction::Requeue { priority, not_before } => {
+            BulkAction::Requeue { priority, not_before: not_before.map(resolve_due) }
+        }
+        BulkAction::SetAcl { acl_version, acl } => {
+            BulkAction::SetAcl { acl_version, acl: hash_passwords(acl)? }
+        }
+        other => other,
+    })
+}
+
+fn select_targets(
+    revision: &Revision,
+    selection: &Selection,
+    max_items: usize,
+    visibility: &Visibility,
+) -> Result<Vec<Target>, Refusal> {
+    let targets: Vec<Target> = match selection {
+        Selection::Items(SelectedItems { targets }) => {
+            let paths: BTreeSet<_> = targets.iter().map(|target| &target.path).collect();
+            if paths.len() < targets.len() {
+                return Err(Refusal::new(RefusalCode::BadRequest, "`targets` contains the same path twice"));
+            }
+            targets.clone()
+        }
+        Selection::Queue(filter) => {
+            let items = views::items(revision, &filter.queue, 0, usize::MAX).ok_or_else(|| {
+                Refusal::new(RefusalCode::NoQueue, format!("there is no known queue at `{}`", filter.queue))
+            })?;
+            let is_selected = |item: &&Item| is_selected(filter, item, visibility.can_see_data(&item.path));
+            items.iter().filter(is_selected).take(max_items + 1).map(Target::from).collect()
+        }
+        Selection::Tree(_) | Selection::Job(_) => Vec::new(),
+    };
+    if targets.len() > max_items {
+        let detail = format!(
+            "a bulk job can have at most {max_items} items; select fewer, or raise `limits.bulk_items` in the configuration"
+        );
+        return Err(Refusal::new(RefusalCode::TooMany, detail));
+    }
+    Ok(targets)
+}
+
+/// Data is only searched if the person can see it.
+fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
+    if filter.taken.is_some_and(|taken| taken != item.taken_by.is_some()) {
+        return false;
+    }
+    let Some(text) = filter.q.as_deref().filter(|text| !text.is_empty()) else { return true };
+    let text = text.to_lowercase();
+    let contains = |place: &str| place.to_lowercase().contains(&text);
+    let is_in_origin = || {
+        let origin = item.dead_letter_origin.as_ref();
+        origin.is_some_and(|origin| contains(&origin.reason) || contains(origin.origin.as_str()))
+    };
+    contains(&item.name)
+        || can_see_data && (contains(&String::from_utf8_lossy(&item.preview.0)) || is_in_origin())
+}
+
+/// Adds the messages whose code is new, except those that are about a single item.
+fn merge_messages(messages: &mut Vec<PlanMessage>, more: Vec<PlanMessage>) {
+    for message in more {
+        let is_known = messages.iter().any(|known| known.code == message.code);
+        if !is_known && message.code != "handled_again" {
+            messages.push(message);
+        }
+    }
+}
+
+fn common_ancestor(subject: Option<ZnodePath>, other: ZnodePath) -> ZnodePath {
+    let Some(mut subject) = subject else { return other };
+    while !other.is_within(&subject) {
+        subject = subject.parent().unwrap_or_else(ZnodePath::root);
+    }
+    subject
+}
+
+fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
+    let data = revision.tree.get(path).map_or(0, |znode| znode.stat().data_length);
+    // Several writes contain the path, and the origin of a dead letter has up to 4 KiB.
+    usize::try_from(data).unwrap_or(0) + 6 * path.as_str().len() + 4_096
+}
+
+impl Batching {
+    /// How many of the next items fit into one transaction, at least one.
+    pub(super) fn next_batch<'a>(self, items: impl Iterator<Item = &'a BulkItem>) -> usize {
+        let max_bytes = if self == Self::Subtree { TreeLimit::TRANSACTION.bytes } else { MAX_BATCH_BYTES };
+        let (mut total, mut directory) = (0, None);
+        let fitting = items.take(self.max_items()).take_while(|BulkItem { action, bytes }| {
+            total += bytes;
+            // The permit of each item then covers the transaction.
+            let parent = action.path().and_then(ZnodePath::parent);
+            let is_together =
+                self == Self::Subtree || *directory.get_or_insert_with(|| parent.clone()) == parent;
+            total <= max_bytes && is_together
+        });
+        fitting.count().max(1)
+    }
+
+    pub(super) fn max_items(self) -> usize {
+        match self {
+            Self::Items => Batch::MAX_ACTIONS,
+            Self::Subtree => TreeLimit::TRANSACTION.znodes,
+            Self::Single => 1,
+        }
+    }
+
+    /// The number of transactions if nothing changes.
+    fn batch_count(self, mut items: &[BulkItem]) -> u32 {
+        let mut count = 0;
+        while !items.is_empty() {
+            items = &items[self.next_batch(items.iter()).min(items.len())..];
+            count += 1;
+        }
+        count
+    }
+}
+
+fn plan_digest(cluster_and_subject: (&str, &str), action: &BulkAction, items: &[BulkItem]) -> String {
+    let actions: Vec<&Action> = items.iter().map(|item| &item.action).collect();
+    // These types can always be serialised.
+    let json = serde_json::to_vec(&(cluster_and_subject, action, actions)).unwrap_or_default();
+    hex::encode(sha256(&json))
+}
+
+fn effect(action: &BulkAction) -> PlanMessage {
+    let (code, sentence) = match action {
+        BulkAction::Requeue { .. } => {
+            ("goes_to_tail", "The items move to the end of the queue, in their current order.")
+        }
+        BulkAction::GiveBack { to: ReturnPosition::Same, .. } => {
+            ("given_back", "The items become available again at their current positions.")
+        }
+        BulkAction::GiveBack { to: ReturnPosition::Tail, .. } => {
+            ("goes_to_tail", "The items become available again at the end of the queue.")
+        }
+        BulkAction::DeadLetter {} => (
+            "set_aside",
+            "The items move to the dead letters, with their origin, your name and your reason. You can return them from there.",
+        ),
+        BulkAction::Replay {} => (
+            "goes_to_tail",
+            "The items return to the end of the queue that they came from, and consumers process them again.",
+        ),
+        BulkAction::Delete {} => (
+            "is_gone",
+            "The items are deleted. You can restore them from the audit log, one transaction at a time.",
+        ),
+        BulkAction::SetAcl { .. } => (
+            "one_by_one",
+            "ZooKeeper has no transactions for ACLs, so they are replaced one by one. Znodes whose ACL changes before that are skipped.",
+        ),
+        BulkAction::Restore {} => (
+            "is_restored",
+            "Deleted znodes are created again with the same name, data and ACL, except ephemeral ones. Old ACLs are written back unless they \
+             have changed since. The last transaction is restored first.",
+        ),
+    };
+    PlanMessage::new(code, sentence)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn item(path: &str, czxid: i64, bytes: usize) -> BulkItem {
+        let path = ZnodePath::parse(path).unwrap();
+        BulkItem {
+            action: Action::Delete(Target { path, czxid: Zxid(czxid), version: 0, session: None }),
+            bytes,
+        }
+    }
+
+    #[test]
+    fn batch_fits_one_transaction_and_one_directory() {
+        let size = |items: &[(&str, usize)]| {
+            let items: Vec<_> = items.iter().map(|(path, bytes)| item(path, 1, *bytes)).collect();
+            Batching::Items.next_batch(items.iter())
+        };
+        assert_eq!(size(&[("/q/a", 10); 200]), Batch::MAX_ACTIONS);
+        assert_eq!(size(&[("/q/a", 300 * 1024); 3]), 2);
+        assert_eq!(size(&[("/q/a", MAX_BATCH_BYTES + 1), ("/q/b", 1)]), 1, "a large item is alone");
+        assert_eq!(size(&[("/q/a", 1), ("/q/b", 1), ("/p/a", 1)]), 2, "another queue is another batch");
+        assert_eq!(size(&[]), 1);
+        let subtree: Vec<_> = (0..1_500).map(|at| item(&format!("/a/{at}/b"), 1, 10)).collect();
+        assert_eq!(
+            (Batching::Subtree.batch_count(&subtree), Batching::Single.batch_count(&subtree)),
+            (2, 1_500)
+        );
+    }
+
+    #[test]
+    fn digest_covers_actions_user_and_cluster() {
+        let (one, other) = (item("/q/a", 1, 10), item("/q/a", 2, 10));
+        let delete = BulkAction::Delete {};
+        let digests = BTreeSet::from([
+            plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&one)),
+            plan_digest(("d", "local:ann"), &delete, std::slice::from_ref(&one)),
+            plan_digest(("c", "local:bob"), &delete, std::slice::from_ref(&one)),
+            plan_digest(("c", "local:ann"), &BulkAction::DeadLetter {}, std::slice::from_ref(&one)),
+            plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&other)),
+            plan_digest(("c", "local:ann"), &delete, &[one.clone(), other]),
+        ]);
+        assert_eq!(digests.len(), 6, "{digests:?}");
+    }
+}

@@ -1,0 +1,343 @@
+//! Runs a bulk job batch by batch. Items that have changed are skipped. The job stops if too much fails.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use zooscope_model::{Revision, plan, plan_tree_part};
+use zooscope_protocol::action::Batch;
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkResult, BulkState};
+use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, ZnodePath};
+
+use super::{Batching, BulkItem, BulkJob};
+use crate::actions::commit_marker::operation_id;
+use crate::actions::executor::{ActionSession, Execution, Verdict};
+use crate::actions::failpoint::reach;
+use crate::app::ClusterContext;
+use crate::audit::job_detail;
+use crate::auth::{Permit, permission};
+
+/// A single unknown outcome stops the job too.
+const MAX_CONSECUTIVE_FAILURES: u32 = 3;
+/// How long the job waits for the cluster to be live again.
+const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the job waits for the mirror to show the versions that `Touch` steps have changed.
+const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the job waits for the mirror to show deleted and restored znodes.
+const RESULT_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(super) struct BulkRun {
+    pub(super) context: ClusterContext,
+    pub(super) job: Arc<BulkJob>,
+    pub(super) request: ExecuteRequest,
+    /// Covers the whole job. Each transaction uses a part of it.
+    pub(super) permit: Permit,
+}
+
+struct RunState {
+    consecutive_failures: u32,
+    /// The number of transactions so far.
+    attempts: u32,
+    /// Halved after each transaction that was refused because of one item, and doubled after each success. In large batches, one
+    /// item that a consumer takes delays all others.
+    batch_limit: usize,
+}
+
+impl BulkRun {
+    pub(super) async fn run(self) {
+        let mut queue: VecDeque<&BulkItem> = self.job.items.iter().collect();
+        let batching = self.job.batching;
+        let mut state = RunState { consecutive_failures: 0, attempts: 0, batch_limit: batching.max_items() };
+        let (end, reason) = loop {
+            if queue.is_empty() {
+                break (BulkState::Done, None);
+            }
+            if self.job.is_stopping() {
+                break (BulkState::Stopped, Some("it was stopped by a user".to_owned()));
+            }
+            if self.context.app.stop.is_cancelled() {
+                break (BulkState::Stopped, Some("the console was stopped".to_owned()));
+            }
+            let Some(revision) = self.live_revision().await else {
+                break (BulkState::Broken, Some("the cluster was not live for a minute".to_owned()));
+            };
+            let count = batching.next_batch(queue.iter().copied()).min(queue.len()).min(state.batch_limit);
+            let batch: Vec<&BulkItem> = queue.drain(..count).collect();
+            let actions = batch.iter().map(|item| item.action.clone()).collect();
+            match self.run_batch(revision, actions, &mut state).await {
+                Ok(postponed) => {
+                    let postponed = batch.into_iter().rev().filter(|item| postponed.contains(&item.action));
+                    postponed.for_each(|item| queue.push_front(item));
+                }
+                Err(reason) => break (BulkState::Broken, Some(reason)),
+            }
+        };
+        self.job.end(end, reason);
+    }
+
+    async fn live_revision(&self) -> Option<Arc<Revision>> {
+        let is_live = |revision: &Revision| revision.info.status.allows_actions();
+        let revision = self.context.fresh_revision(&self.job.items.first()?.action).await;
+        if is_live(&revision) {
+            return Some(revision);
+        }
+        let waiting = self.context.mirror().wait_for(LIVE_TIMEOUT, is_live);
+        self.context.app.stop.run_until_cancelled(waiting).await.filter(|revision| is_live(revision))
+    }
+
+    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns the actions to try later. Fails
+    /// if the job must stop.
+    async fn run_batch(
+        &self,
+        mut revision: Arc<Revision>,
+        mut batch: Vec<Action>,
+        state: &mut RunState,
+    ) -> Result<Vec<Action>, String> {
+        let mut postponed = Vec::new();
+        loop {
+            for (path, refusal) in self.remove_changed(&revision, &mut batch).await {
+                self.record_failure(state, [&path], None, &refusal)?;
+            }
+            if batch.is_empty() {
+                return Ok(postponed);
+            }
+            let plan = match batch.as_slice() {
+                [restore @ Action::Restore(_)] => self.context.make_plan(&revision, restore).await,
+                _ => self.plan(&revision, batch.clone()),
+            };
+            let plan = match plan {
+                Ok(plan) => plan,
+                Err(refusal) => {
+                    self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
+                    return Ok(postponed);
+                }
+            };
+            // Actions may have been frozen since the job started, or the role of the person may have changed.
+            let checked = self.context.check_role().and_then(|()| self.context.check_plan(&plan));
+            if let Err(refusal) = checked {
+                self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
+                return Err(refusal.detail);
+            }
+            state.attempts += 1;
+            reach("batch").await;
+            let mut execution = match self.execution(plan, state.attempts).await {
+                Ok(execution) => execution,
+                Err(refusal) => {
+                    self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
+                    return Ok(postponed);
+                }
+            };
+            let verdict = execution.execute(&self.context).await;
+            let audit_id = &execution.entry.audit_id;
+            let result = |path: &ZnodePath, outcome| BulkResult {
+                path: path.clone(),
+                outcome,
+                code: None,
+                detail: None,
+                created: None,
+                audit_id: Some(audit_id.clone()),
+            };
+            match verdict {
+                Ok(Verdict::Done(committed)) => {
+                    state.consecutive_failures = 0;
+                    state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
+                    let is_restoration = self.job.batching == Batching::Single;
+                    for path in self.paths_of(&batch) {
+                        let skipped = committed.skipped.iter().find(|(skipped, _)| skipped == path);
+                        // A restoration has one result for all of its znodes.
+                        if let Some((_, refusal)) = skipped.filter(|_| !is_restoration) {
+                            self.add_refused(path, Some(audit_id), refusal);
+                            continue;
+                        }
+                        let created = committed.created.iter().find(|(old, _)| old == path);
+                        let warning =
+                            if is_restoration { committed.restriction() } else { committed.warning.clone() };
+                        self.job.add_result(BulkResult {
+                            detail: warning,
+                            created: created.map(|(_, new)| new.clone()),
+                            ..result(path, BulkOutcome::Done)
+                        });
+                    }
+                    // The next transaction depends on restored znodes, and a restoration on the deletion before it.
+                    if matches!(self.job.plan.action, BulkAction::Delete {} | BulkAction::Restore {}) {
+                        let is_visible = |revision: &Revision| execution.is_visible(revision, &committed);
+                        let waiting = self.context.mirror().wait_for(RESULT_TIMEOUT, is_visible);
+                        self.context.app.stop.run_until_cancelled(waiting).await;
+                    }
+                    return Ok(postponed);
+                }
+                Ok(Verdict::Refused { refusal, path }) => {
+                    let Some(index) = path.and_then(|path| affected_index(&batch, &path)) else {
+                        self.record_failure(state, self.paths_of(&batch), Some(audit_id), &refusal)?;
+                        return Ok(postponed);
+                    };
+                    if let Some(target) = batch.remove(index).target() {
+                        self.record_failure(state, [&target.path], Some(audit_id), &refusal)?;
+                    }
+                    state.batch_limit = (batch.len() / 2).max(1);
+                    if batch.len() > state.batch_limit {
+                        postponed.splice(0..0, batch.split_off(state.batch_limit));
+                    }
+                    if let Some(touched) = self.revision_after_touch(&execution.plan).await {
+                        revision = touched;
+                    }
+                }
+                Ok(Verdict::Unknown | Verdict::Undecidable) => {
+                    for path in self.paths_of(&batch) {
+                        let detail = Some("the connection was lost; see the audit log".to_owned());
+                        self.job.add_result(BulkResult { detail, ..result(path, BulkOutcome::Unknown) });
+                    }
+                    return Err("the outcome of a batch is unknown; see the audit log".to_owned());
+                }
+                // The audit log cannot be written, so the next batch would fail too.
+                Err(refusal) => {
+                    self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
+                    return Err(refusal.detail);
+                }
+            }
+        }
+    }
+
+    fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
+        let action = Action::Batch(Batch { actions });
+        match self.job.batching {
+            Batching::Subtree => plan_tree_part(revision, self.context.name(), &action),
+            Batching::Items | Batching::Single => plan(revision, self.context.name(), &action),
+        }
+    }
+
+    async fn execution(&self, plan: Plan, attempt: u32) -> Result<Execution, Refusal> {
+        let ClusterContext { app, principal, .. } = &self.context;
+        let paths = permission::affected_paths(&plan);
+        let permit = match self.permit.subset(self.context.name(), &paths) {
+            Some(permit) => permit,
+            None => app.authorizer.transfer_permit(principal, &self.permit, paths)?,
+        };
+        let key = format!("{}/{attempt}", self.request.idempotency_key);
+        let digests = format!("{}/{}", self.job.plan.digest, plan.digest);
+        let audit_id = operation_id(self.context.name(), &digests, &key);
+        let mut entry = self.context.audit_entry(&plan, &self.request, &audit_id);
+        entry.detail = Some(job_detail(&self.job.plan.digest));
+        let subject = plan.subject.to_string();
+        let mut execution = Execution::new(&self.context, plan, entry, permit).await?;
+        if execution.restored.is_empty() {
+            execution.entry.path = Some(subject);
+        }
+        Ok(execution)
+    }
+
+    /// A refused transaction may have changed versions with `Touch` steps before it. Waits until the mirror shows them.
+    async fn revision_after_touch(&self, plan: &Plan) -> Option<Arc<Revision>> {
+        let touches = plan.steps.iter().filter_map(|step| match step {
+            Step::Touch { path, version } => Some((path, *version)),
+            _ => None,
+        });
+        let touches: Vec<_> = touches.collect();
+        if touches.is_empty() {
+            return None;
+        }
+        // Steps after the failed one were not executed, so this can time out.
+        let is_visible = |revision: &Revision| {
+            touches.iter().all(|(path, version)| {
+                revision.tree.get(path).is_none_or(|znode| znode.stat().version != *version)
+            })
+        };
+        Some(self.context.mirror().wait_for(MIRROR_TIMEOUT, is_visible).await)
+    }
+
+    /// Removes the items that have changed since the plan, according to the mirror and to ZooKeeper itself, and returns them.
+    async fn remove_changed(
+        &self,
+        revision: &Revision,
+        batch: &mut Vec<Action>,
+    ) -> Vec<(ZnodePath, Refusal)> {
+        let mut changed = Vec::new();
+        let mut plans: Vec<Plan> = Vec::new();
+        batch.retain(|action| {
+            // A restoration is planned only once.
+            let Some(target) = action.target() else { return true };
+            match self.plan(revision, vec![action.clone()]) {
+                Ok(plan) => {
+                    plans.push(plan);
+                    true
+                }
+                Err(refusal) => {
+                    changed.push((target.path.clone(), refusal));
+                    false
+                }
+            }
+        });
+        if !plans.is_empty()
+            && let Ok(session) = ActionSession::open(&self.context.cluster.config).await
+        {
+            for (path, refusal) in session.changed_znodes(&plans).await {
+                let Some(index) = affected_index(batch, &path) else { continue };
+                batch.remove(index);
+                changed.push((path, refusal));
+            }
+        }
+        changed
+    }
+
+    /// The items of a batch. A restoration stands for the whole subtree.
+    fn paths_of<'a>(&'a self, batch: &'a [Action]) -> impl Iterator<Item = &'a ZnodePath> {
+        batch.iter().map(|action| action.path().unwrap_or(&self.job.plan.subject))
+    }
+
+    /// Records that items were skipped, which counts as one failure. Fails if there were too many in a row.
+    fn record_failure<'a>(
+        &self,
+        state: &mut RunState,
+        paths: impl IntoIterator<Item = &'a ZnodePath>,
+        audit_id: Option<&str>,
+        refusal: &Refusal,
+    ) -> Result<(), String> {
+        paths.into_iter().for_each(|path| self.add_refused(path, audit_id, refusal));
+        if refused_outcome(refusal.code) == BulkOutcome::Changed {
+            return Ok(());
+        }
+        state.consecutive_failures += 1;
+        if state.consecutive_failures < MAX_CONSECUTIVE_FAILURES {
+            return Ok(());
+        }
+        Err(format!("{MAX_CONSECUTIVE_FAILURES} items failed in a row; the last error: {}", refusal.detail))
+    }
+
+    fn add_refused(&self, path: &ZnodePath, audit_id: Option<&str>, refusal: &Refusal) {
+        self.job.add_result(BulkResult {
+            path: path.clone(),
+            outcome: refused_outcome(refusal.code),
+            code: Some(refusal.code),
+            detail: Some(refusal.detail.clone()),
+            created: None,
+            audit_id: audit_id.map(str::to_owned),
+        });
+    }
+}
+
+/// Changed items are expected in a running queue, so they are not failures.
+fn refused_outcome(code: RefusalCode) -> BulkOutcome {
+    match code {
+        RefusalCode::Changed
+        | RefusalCode::Taken
+        | RefusalCode::NotTaken
+        | RefusalCode::OwnerAlive
+        | RefusalCode::NotItem
+        | RefusalCode::NoNode
+        | RefusalCode::NothingKept
+        | RefusalCode::NotEmpty
+        | RefusalCode::NoQueue => BulkOutcome::Changed,
+        _ => BulkOutcome::Failed,
+    }
+}
+
+/// The action that a znode belongs to: the znode is the item, the lock of the item, which has the same name, or a child of the item.
+fn affected_index(batch: &[Action], znode: &ZnodePath) -> Option<usize> {
+    let parent = znode.parent();
+    let index_of = |matches: &dyn Fn(&ZnodePath) -> bool| {
+        batch.iter().position(|action| action.target().is_some_and(|target| matches(&target.path)))
+    };
+    index_of(&|path| path == znode)
+        .or_else(|| index_of(&|path| path.name() == znode.name() || parent.as_ref() == Some(path)))
+}

@@ -1,0 +1,212 @@
+//! Plans actions on the newest revision of a cluster.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use zooscope_model::{Restoration, Revision, SavedZnode, is_item_away, plan_following, plan_restore, views};
+use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, Restore, SetAcl, SetData};
+use zooscope_protocol::api::AuditIdentity;
+use zooscope_protocol::{Action, Plan, QueueKind, Refusal, RefusalCode, Step, View, ZnodePath};
+
+use super::acl::{acl_changed, hash_passwords};
+use super::check_live;
+use crate::app::ClusterContext;
+use crate::audit::{Filter, ZnodeSnapshot};
+use crate::clock;
+use crate::secret::sha256;
+
+/// How long to wait for an item that is about to return to its queue.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_RESTORES_SCANNED: usize = 1_000;
+
+impl ClusterContext {
+    /// The newest revision, with current data about sessions and watches if the action depends on them.
+    pub(super) async fn fresh_revision(&self, action: &Action) -> Arc<Revision> {
+        let depends_on_sessions = |action: &Action| matches!(action, Action::GiveBack(_));
+        match action {
+            Action::Revoke(target) | Action::Cure(target) => {
+                if let Some(path) = views::lock_around(&self.mirror().current(), &target.path) {
+                    self.cluster.refresh_session_info(&View::Lock { path }).await;
+                }
+            }
+            Action::Release(_) | Action::Evict(_) => self.cluster.refresh_lock_watches(action).await,
+            Action::GiveBack(_) => self.cluster.refresh_session_info(&View::Waits).await,
+            Action::Batch(batch) if batch.actions.iter().any(depends_on_sessions) => {
+                self.cluster.refresh_session_info(&View::Waits).await;
+            }
+            _ if is_item_away(&self.mirror().current(), action) => {
+                let has_returned = |revision: &Revision| !is_item_away(revision, action);
+                return self.mirror().wait_for(RETURN_TIMEOUT, has_returned).await;
+            }
+            _ => {}
+        }
+        self.mirror().current()
+    }
+
+    /// Asks the servers who watches the znodes that an action changes. The plan mentions these watches.
+    pub(super) async fn refresh_watchers(&self, action: &Action) {
+        if let Action::SetData(SetData { target, .. }) | Action::DeleteTree(target) = action {
+            self.cluster.refresh_session_info(&View::Lock { path: target.path.clone() }).await;
+        }
+    }
+
+    /// Like [`Self::fresh_revision`], but fails if the mirror may be out of date.
+    pub(super) async fn live_revision(&self, action: &Action) -> Result<Arc<Revision>, Refusal> {
+        let revision = self.fresh_revision(action).await;
+        check_live(&revision)?;
+        Ok(revision)
+    }
+
+    pub(super) async fn make_plan(&self, revision: &Revision, action: &Action) -> Result<Plan, Refusal> {
+        let plan = match action {
+            Action::Restore(restore) => self.make_restore_plan(revision, action, restore).await?,
+            _ => plan_following(revision, self.name(), action)?,
+        };
+        if let [Step::SetAcl { path, acl_version, .. }] = plan.steps.as_slice() {
+            self.check_acl_version(path, *acl_version).await?;
+        }
+        Ok(plan)
+    }
+
+    async fn make_restore_plan(
+        &self,
+        revision: &Revision,
+        action: &Action,
+        restore: &Restore,
+    ) -> Result<Plan, Refusal> {
+        let (restoration, snapshots) = self.restorable_snapshots(restore).await?;
+        let saved = snapshots.iter().map(|snapshot| SavedZnode {
+            path: snapshot.path.clone(),
+            czxid: snapshot.stat.czxid,
+            version: snapshot.stat.version,
+            sha256: hex::encode(sha256(&snapshot.data)),
+            size: u32::try_from(snapshot.data.len()).unwrap_or(u32::MAX),
+            acl_version: snapshot.stat.aversion,
+            acl: snapshot.acl.clone(),
+        });
+        plan_restore(revision, self.name(), action, restoration, &saved.collect::<Vec<_>>())
+    }
+
+    /// Refuses to replace an ACL that has changed. The mirror may not know, because a changed ACL fires no watch.
+    pub(super) async fn check_acl_version(&self, path: &ZnodePath, acl_version: i32) -> Result<(), Refusal> {
+        let Some(session) = self.mirror().session() else { return Ok(()) };
+        match session.stat(path).await {
+            Ok(Some(stat)) if stat.aversion != acl_version => {
+                self.mirror().read_again(vec![path.clone()]).await;
+                Err(acl_changed(path))
+            }
+            // The execution checks it again.
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces `now` by the current time, and sets the directory for dead letters from the configuration.
+    pub(super) fn resolve_defaults(&self, revision: &Revision, action: &Action) -> Result<Action, Refusal> {
+        Ok(match action.clone() {
+            Action::Requeue(requeue) => {
+                Action::Requeue(Requeue { not_before: requeue.not_before.map(resolve_due), ..requeue })
+            }
+            Action::Put(put) => {
+                // In a delay queue, the name of each item contains a time.
+                let is_delay_queue =
+                    views::queue(revision, &put.queue).is_some_and(|queue| queue.kind == QueueKind::Delay);
+                let not_before = put.not_before.or_else(|| is_delay_queue.then_some(Due::Now));
+                Action::Put(Put { not_before: not_before.map(resolve_due), ..put })
+            }
+            Action::DeadLetter(dead_letter) => {
+                let configured = containing_queue(revision, &dead_letter.target.path)
+                    .and_then(|queue| self.app.config.dead_letters.directory_for(&queue));
+                if dead_letter.to.is_some() && dead_letter.to != configured {
+                    let detail = "the directory for dead letters is set by `[[dead_letter]]` in the configuration; omit `to`";
+                    return Err(Refusal::new(RefusalCode::BadRequest, detail));
+                }
+                Action::DeadLetter(DeadLetter { to: configured, ..dead_letter })
+            }
+            Action::SetAcl(set_acl) => {
+                Action::SetAcl(SetAcl { acl: hash_passwords(set_acl.acl)?, ..set_acl })
+            }
+            Action::Batch(batch) => {
+                let resolve = |action: &Action| match action {
+                    Action::Batch(_) => {
+                        let detail = "a `batch` cannot contain another `batch`";
+                        Err(Refusal::new(RefusalCode::BadRequest, detail))
+                    }
+                    action => self.resolve_defaults(revision, action),
+                };
+                let actions = batch.actions.iter().map(resolve).collect::<Result<_, _>>()?;
+                Action::Batch(Batch { actions })
+            }
+            other => other,
+        })
+    }
+
+    /// How to undo an action, and its znodes as they were before. Fails if nothing was saved, or if it was undone before.
+    pub(super) async fn restorable_snapshots(
+        &self,
+        restore: &Restore,
+    ) -> Result<(Restoration, Vec<ZnodeSnapshot>), Refusal> {
+        let audit = &self.app.audit;
+        let refusal = |detail: &str| Refusal::new(RefusalCode::NothingKept, detail);
+        let action = audit.action(&restore.audit_id).await?;
+        let action = action.ok_or_else(|| refusal("the audit log has no action with this `audit_id`"))?;
+        if action.lines.iter().any(|entry| entry.cluster != self.name()) {
+            return Err(refusal("this action was done in another cluster; restore it there"));
+        }
+        if !action.lines.iter().any(|entry| entry.outcome.as_deref() == Some("done")) {
+            return Err(refusal("this action was not done, so there is nothing to restore"));
+        }
+        let mut snapshots = audit.snapshots(&restore.audit_id).await?;
+        snapshots.sort_by(|a, b| a.path.cmp(&b.path));
+        let Some(first) = snapshots.first() else {
+            return Err(refusal(
+                "this action deleted nothing that can be restored: ephemeral znodes cannot be restored, and moved items still exist under \
+                 another name",
+            ));
+        };
+        let plan = action.lines.into_iter().find_map(|entry| entry.plan);
+        let plan = plan.and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
+        let restoration = plan.as_ref().map_or(Restoration::Recreate, Restoration::of);
+        // Its version shows whether an ACL was restored.
+        if restoration == Restoration::SetAcl {
+            return Ok((restoration, snapshots));
+        }
+        let filter = Filter {
+            kinds: vec!["restore".to_owned()],
+            cluster: Some(self.name().to_owned()),
+            path: Some(first.path.clone()),
+            ..Filter::default()
+        };
+        let restores = audit.page(filter, MAX_RESTORES_SCANNED).await?;
+        let is_same = |it: AuditIdentity| (it.czxid, it.version) == (first.stat.czxid, first.stat.version);
+        let mut seen = BTreeSet::new();
+        // The newest entry of each restore comes first, and has its outcome.
+        for entry in restores.items.iter().filter(|entry| entry.identity.is_some_and(is_same)) {
+            if !seen.insert(&entry.audit_id) {
+                continue;
+            }
+            match entry.outcome.as_deref() {
+                Some("refused" | "denied") => {}
+                Some("done") => return Err(refusal("this was already restored; see the audit log")),
+                _ => {
+                    return Err(refusal(
+                        "this is being restored right now, or the outcome is not known yet; see the audit log",
+                    ));
+                }
+            }
+        }
+        Ok((restoration, snapshots))
+    }
+}
+
+pub(super) fn resolve_due(due: Due) -> Due {
+    Due::At(due.time().unwrap_or_else(clock::now))
+}
+
+fn containing_queue(revision: &Revision, item: &ZnodePath) -> Option<ZnodePath> {
+    let directory = item.parent()?;
+    // Some queues have their items in a directory `entries`.
+    let outer = directory.parent().filter(|_| directory.name() == "entries");
+    let is_queue = |path: &ZnodePath| views::queue(revision, path).is_some();
+    [outer, Some(directory)].into_iter().flatten().find(is_queue)
+}

@@ -1,0 +1,368 @@
+//! Builds the ZooKeeper transaction of a plan. The steps `Pin` and `Touch` are executed here, before the transaction.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use zooscope_protocol::action::{CreateMode, SetData};
+use zooscope_protocol::{
+    AclEntry, Action, DeadLetterOrigin, Plan, Refusal, RefusalCode, Step, ZnodePath, Zxid,
+};
+
+use super::executor::{Execution, Failure, MAX_PIPELINED, VerifiedZnode, verify_identity};
+use crate::secret::sha256;
+use crate::telemetry::error_chain;
+use crate::zookeeper::{Error, Session, Write};
+
+/// ZooKeeper's limit of 1 MiB, less the overhead of a request.
+const MAX_REQUEST_BYTES: usize = 1024 * 1024 - 4 * 1024;
+/// The mirror keeps more data of each znode than this, so it always has the complete origin.
+const MAX_ORIGIN_BYTES: usize = 4_000;
+/// The maximum size of a write in addition to its path, data and ACL.
+const WRITE_OVERHEAD_BYTES: usize = 64;
+
+#[derive(Debug, Default)]
+pub(super) struct Transaction {
+    pub(super) writes: Vec<Write>,
+    /// For each write, the index of its step in the plan.
+    steps: Vec<Option<usize>>,
+    /// The new data versions of the znodes that `Touch` steps have written to.
+    pub(super) touched: BTreeMap<ZnodePath, i32>,
+}
+
+impl Transaction {
+    /// Checks come first, then the steps in their order, then the deletions of try-locks.
+    pub(super) async fn build(
+        session: &Session,
+        execution: &Execution,
+        znodes: &[VerifiedZnode],
+    ) -> Result<Self, Failure> {
+        let plan = &execution.plan;
+        let acls = read_acls(session, plan).await?;
+        let acl = |path: &ZnodePath| acls.get(path).cloned().ok_or_else(missing_identity);
+        let read = |path: &ZnodePath| {
+            znodes.iter().find(|znode| znode.expected.path == *path).ok_or_else(missing_identity)
+        };
+        let (mut checks, mut body, mut unlock) = (Vec::new(), Vec::new(), Vec::new());
+        let mut touched = BTreeMap::new();
+        let mut directories = BTreeSet::new();
+        for (index, step) in plan.steps.iter().enumerate() {
+            let mut push = |write| body.push((write, index));
+            match step {
+                Step::Pin { path, czxid } => checks.push((pin(session, path, *czxid).await?, index)),
+                Step::Check { path, version } => checks.push((Write::Check(path.clone(), *version), index)),
+                Step::Touch { path, version } => {
+                    let znode = read(path)?;
+                    let stat = session.set_data(path, &znode.data, *version).await;
+                    let stat = stat.map_err(|error| Failure::from(error).with_path(path))?;
+                    verify_identity(&znode.expected, &stat, version + 1)?;
+                    touched.insert(path.clone(), stat.version);
+                }
+                Step::Delete { path, version } => {
+                    push(Write::Delete(path.clone(), touched.get(path).copied().unwrap_or(*version)));
+                }
+                Step::RequestRelease { path, version } => {
+                    push(Write::Data(path.clone(), *version, Step::REVOKE_MESSAGE.as_bytes().to_vec()));
+                }
+                Step::TryLock { path } => {
+                    push(create(path, Vec::new(), None, CreateMode::Persistent));
+                    unlock.push((Write::Delete(path.clone(), 0), index));
+                }
+                Step::Move { from, prefix } => {
+                    let znode = read(from)?;
+                    push(Write::Delete(from.clone(), znode.expected.version));
+                    push(create(prefix, znode.data.clone(), Some(acl(from)?), CreateMode::Sequential));
+                }
+                Step::Rename { from, path } => {
+                    let znode = read(from)?;
+                    push(Write::Delete(from.clone(), znode.expected.version));
+                    push(create(path, znode.data.clone(), Some(acl(from)?), CreateMode::Persistent));
+                }
+                Step::CreateDirectory { path, acl_of } => {
+                    let exists = session.stat(path).await?.is_some();
+                    if !exists && directories.insert(path) {
+                        push(create(path, Vec::new(), Some(acl(acl_of)?), CreateMode::Persistent));
+                    }
+                }
+                Step::CreateOrigin { path, of, queue, prefix } => {
+                    let origin = dead_letter_origin(execution, read(of)?, queue, prefix)?;
+                    push(create(path, origin, Some(acl(of)?), CreateMode::Persistent));
+                }
+                Step::Create { prefix, data, acl_of, mode } => {
+                    push(create(prefix, data.0.clone(), Some(acl(acl_of)?), *mode));
+                }
+                Step::SetData { path, version, sha256: expected, .. } => {
+                    let data = new_data(execution, path, expected).ok_or_else(missing_identity)?;
+                    if read(path)?.data == data {
+                        let detail = format!("`{path}` already has this data, so nothing was written");
+                        return Err(Refusal::new(RefusalCode::SameData, detail).into());
+                    }
+                    push(Write::Data(path.clone(), *version, data));
+                }
+                // These are separate requests.
+                Step::SetAcl { .. } => return Err(missing_identity()),
+                Step::Recreate { path, sha256: expected, .. } => {
+                    let mut restored = execution.restored.iter();
+                    let snapshot = restored
+                        .find(|snapshot| {
+                            snapshot.path == *path && hex::encode(sha256(&snapshot.data)) == *expected
+                        })
+                        .ok_or_else(missing_identity)?;
+                    check_acl_complete(&snapshot.acl, path)?;
+                    push(create(
+                        path,
+                        snapshot.data.clone(),
+                        Some(snapshot.acl.clone()),
+                        CreateMode::Persistent,
+                    ));
+                }
+            }
+        }
+        let mut transaction = Self { touched, ..Self::default() };
+        for (write, index) in checks.into_iter().chain(body).chain(unlock) {
+            transaction.push(write, Some(index));
+        }
+        transaction.check_size()?;
+        Ok(transaction)
+    }
+
+    pub(super) fn push(&mut self, write: Write, step: Option<usize>) {
+        self.writes.push(write);
+        self.steps.push(step);
+    }
+
+    fn step_of<'a>(&self, plan: &'a Plan, write: usize) -> Option<&'a Step> {
+        plan.steps.get(self.steps.get(write).copied().flatten()?)
+    }
+
+    /// Maps each moved item to its new path, and each new item to itself. `created` are the paths of all created znodes.
+    pub(super) fn created_paths(&self, plan: &Plan, created: Vec<ZnodePath>) -> Vec<(ZnodePath, ZnodePath)> {
+        let creating =
+            (0..self.writes.len()).filter(|index| matches!(self.writes[*index], Write::Create { .. }));
+        creating
+            .zip(created)
+            .filter_map(|(index, new)| match self.step_of(plan, index)? {
+                Step::Move { from, .. } | Step::Rename { from, .. } => Some((from.clone(), new)),
+                Step::Create { .. } | Step::Recreate { .. } => Some((new.clone(), new)),
+                _ => None,
+            })
+            .collect()
+    }
+
+    /// Explains why ZooKeeper refused the transaction because of one write.
+    pub(super) fn refusal(&self, plan: &Plan, write: usize, error: &Error) -> Failure {
+        let step = self.step_of(plan, write);
+        Failure::Refused {
+            refusal: write_refusal(&self.writes[write], step, error),
+            path: step.and_then(|step| affected_item(plan, step)),
+        }
+    }
+
+    fn check_size(&self) -> Result<(), Failure> {
+        let size: usize = self.writes.iter().map(request_bytes).sum();
+        if size <= MAX_REQUEST_BYTES {
+            return Ok(());
+        }
+        let detail = format!(
+            "the transaction would have {size} bytes, and ZooKeeper accepts {MAX_REQUEST_BYTES}; nothing was done"
+        );
+        Err(Refusal::new(RefusalCode::DataTooLarge, detail).into())
+    }
+}
+
+/// The data that a step writes: that of the action, or that of a snapshot if it is restored.
+fn new_data(execution: &Execution, path: &ZnodePath, expected: &str) -> Option<Vec<u8>> {
+    let requested = match &execution.plan.action {
+        Action::SetData(SetData { data, .. }) => Some(&data.0),
+        _ => None,
+    };
+    let snapshots = execution.restored.iter().filter(|snapshot| snapshot.path == *path);
+    let mut known = requested.into_iter().chain(snapshots.map(|snapshot| &snapshot.data));
+    known.find(|data| hex::encode(sha256(data)) == expected).cloned()
+}
+
+fn request_bytes(write: &Write) -> usize {
+    WRITE_OVERHEAD_BYTES
+        + match write {
+            Write::Check(path, _) | Write::Delete(path, _) => path.as_str().len(),
+            Write::Data(path, _, data) => path.as_str().len() + data.len(),
+            Write::Create { path, data, acl, .. } => {
+                let entry = |entry: &AclEntry| entry.scheme.len() + entry.id.len() + 12;
+                let acl: usize = acl.iter().flatten().map(entry).sum();
+                path.as_str().len() + data.len() + acl
+            }
+        }
+}
+
+fn create(path: &ZnodePath, data: Vec<u8>, acl: Option<Vec<AclEntry>>, mode: CreateMode) -> Write {
+    Write::Create { path: path.clone(), data, acl, mode }
+}
+
+/// Reads the ACLs that new znodes take over from existing ones.
+async fn read_acls(session: &Session, plan: &Plan) -> Result<BTreeMap<ZnodePath, Vec<AclEntry>>, Failure> {
+    let steps = plan.steps.iter().filter_map(|step| match step {
+        Step::Move { from, .. } | Step::Rename { from, .. } => Some(from),
+        Step::CreateDirectory { acl_of, .. } | Step::Create { acl_of, .. } => Some(acl_of),
+        Step::CreateOrigin { of, .. } => Some(of),
+        _ => None,
+    });
+    let paths: BTreeSet<ZnodePath> = steps.cloned().collect();
+    let reads = paths.into_iter().map(|path| {
+        let session = session.clone();
+        async move {
+            let acl = session.acl(&path).await.map_err(|error| Failure::from(error).with_path(&path))?;
+            check_acl_complete(&acl, &path)?;
+            Ok((path, acl))
+        }
+    });
+    stream::iter(reads).buffered(MAX_PIPELINED).try_collect().await
+}
+
+/// ZooKeeper shows `x` instead of password hashes to clients without ADMIN permission (`FinalRequestProcessor`). A new znode with
+/// such an ACL would be inaccessible.
+fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure> {
+    let is_hidden = |entry: &AclEntry| entry.scheme == "digest" && entry.id.ends_with(":x");
+    if !acl.iter().any(is_hidden) {
+        return Ok(());
+    }
+    let detail = format!(
+        "the console cannot read the complete ACL of `{path}`, which the new znode needs; give the console ADMIN permission there. \
+         Nothing was done"
+    );
+    Err(Failure::from(Refusal::new(RefusalCode::NoAuth, detail)).with_path(path))
+}
+
+/// The data of the znode that records where a dead letter comes from. Long reasons are cut.
+fn dead_letter_origin(
+    execution: &Execution,
+    item: &VerifiedZnode,
+    queue: &ZnodePath,
+    prefix: &ZnodePath,
+) -> Result<Vec<u8>, Failure> {
+    let entry = &execution.entry;
+    let mut origin = DeadLetterOrigin {
+        queue: queue.clone(),
+        origin: item.expected.path.clone(),
+        prefix: prefix.clone(),
+        czxid: item.stat.czxid,
+        created: item.stat.ctime,
+        at: entry.at,
+        by: entry.who.clone(),
+        reason: entry.reason.clone().unwrap_or_default(),
+        audit_id: entry.audit_id.clone(),
+    };
+    loop {
+        let json = serde_json::to_vec(&origin).unwrap_or_default();
+        if json.len() <= MAX_ORIGIN_BYTES {
+            return Ok(json);
+        }
+        let length = origin.reason.chars().count();
+        if length <= 2 {
+            let detail = "the path of the item is too long; nothing was done";
+            let refusal = Refusal::new(RefusalCode::DataTooLarge, detail);
+            return Err(Failure::from(refusal).with_path(&item.expected.path));
+        }
+        origin.reason = origin.reason.chars().take(length / 2).chain(['…']).collect();
+    }
+}
+
+/// Rewrites the data of a parent, so that the transaction can check by its version that it is still the same znode.
+async fn pin(session: &Session, path: &ZnodePath, czxid: Zxid) -> Result<Write, Failure> {
+    // Retry if another client has written in between.
+    for _ in 0..5 {
+        let (data, stat) = session.data(path).await?;
+        if stat.czxid != czxid {
+            let detail = format!("`{path}` was deleted and created again since the plan; nothing was done");
+            return Err(Refusal::new(RefusalCode::Changed, detail).into());
+        }
+        match session.set_data(path, &data, stat.version).await {
+            Ok(stat) => return Ok(Write::Check(path.clone(), stat.version)),
+            Err(Error::BadVersion) => {}
+            Err(Error::NoAuth) => {
+                let detail = format!(
+                    "the console needs WRITE permission for `{path}` to make sure that it deletes the right znode; give it the \
+                     permission, or delete the znode with ZooKeeper's own client"
+                );
+                return Err(Refusal::new(RefusalCode::NoAuth, detail).into());
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let detail = format!("other clients write to `{path}` all the time; nothing was done");
+    Err(Refusal::new(RefusalCode::Changed, detail).into())
+}
+
+/// The item that a step is about. The lock of an item has the same name as the item.
+fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
+    let path = match step {
+        Step::Move { from, .. } | Step::Rename { from, .. } => from,
+        Step::CreateOrigin { of, .. } => of,
+        Step::Delete { path, .. }
+        | Step::Check { path, .. }
+        | Step::Touch { path, .. }
+        | Step::SetData { path, .. }
+        | Step::SetAcl { path, .. } => path,
+        Step::TryLock { path } => {
+            &plan.identities.iter().find(|znode| znode.path.name() == path.name())?.path
+        }
+        _ => return None,
+    };
+    Some(path.clone())
+}
+
+fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
+    let (Write::Check(path, _) | Write::Delete(path, _) | Write::Data(path, ..) | Write::Create { path, .. }) =
+        write;
+    let (code, reason) = match (write, error) {
+        (Write::Create { .. }, Error::NodeExists) if matches!(step, Some(Step::TryLock { .. })) => {
+            (RefusalCode::Taken, format!("a consumer has taken the item (`{path}` exists)"))
+        }
+        (Write::Create { mode: CreateMode::Sequential, .. }, Error::NodeExists) => (
+            RefusalCode::NotAllowed,
+            format!(
+                "ZooKeeper has no sequence number left for `{path}`, because the directory has had 2,147,483,647 children; delete and \
+                 create the directory while nobody uses it"
+            ),
+        ),
+        (Write::Create { .. }, Error::NodeExists) => {
+            (RefusalCode::Exists, format!("`{path}` already exists"))
+        }
+        (_, Error::NoNode | Error::BadVersion) => {
+            (RefusalCode::Changed, format!("`{path}` changed at the last moment"))
+        }
+        (_, Error::NoAuth) => {
+            (RefusalCode::NoAuth, format!("the ACL does not allow the console to write to `{path}`"))
+        }
+        (_, Error::NotEmpty) => (RefusalCode::NotEmpty, format!("`{path}` has a new child")),
+        (Write::Create { mode: CreateMode::Ttl(_), .. }, Error::Unsupported) => (
+            RefusalCode::NotAllowed,
+            "the ZooKeeper servers support no TTL; set `extendedTypesEnabled=true` in their configuration"
+                .to_owned(),
+        ),
+        (_, error) => (RefusalCode::NotAllowed, format!("`{path}`: {error}")),
+    };
+    Refusal::new(code, format!("{reason}; nothing was done"))
+}
+
+/// The failure of a request before the transaction was sent.
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let (code, reason) = match error {
+            Error::NoNode => (RefusalCode::Changed, "the znode no longer exists"),
+            Error::BadVersion => (RefusalCode::Changed, "the znode changed at the last moment"),
+            Error::NoAuth => (RefusalCode::NoAuth, "the ACL does not allow the console to do this"),
+            Error::InvalidAcl => (RefusalCode::BadRequest, "ZooKeeper does not accept this ACL"),
+            Error::ReadOnly => (RefusalCode::Unreachable, "the server has lost its quorum and cannot write"),
+            error => {
+                tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");
+                (RefusalCode::Unreachable, "ZooKeeper does not answer")
+            }
+        };
+        Refusal::new(code, format!("{reason}; nothing was done")).into()
+    }
+}
+
+/// A step uses a znode that the plan doesn't identify.
+pub(super) fn missing_identity() -> Failure {
+    let detail = "the plan does not identify all of its znodes; nothing was done";
+    Refusal::new(RefusalCode::Internal, detail).into()
+}

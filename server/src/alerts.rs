@@ -1,0 +1,388 @@
+//! Alerts about incidents, sent by webhook, also in Slack's format.
+//!
+//! Each receiver has a bounded queue and a task that retries while the receiver is down. Nothing else waits for a receiver.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus_client::metrics::counter::Counter;
+use reqwest::StatusCode;
+use reqwest::header::CONTENT_TYPE;
+use ring::hmac;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use zooscope_protocol::escape::escape_invisible;
+use zooscope_protocol::{Finding, FindingSubject, PathPattern, Role, Severity, Timestamp, ZnodePath};
+
+use crate::auth::Authorizer;
+use crate::secret::Secret;
+use crate::telemetry::error_chain;
+use crate::{clock, http_client};
+
+/// Contains `sha256=` and the HMAC-SHA-256 of the body in hexadecimal.
+const SIGNATURE_HEADER: &str = "x-zooscope-signature";
+const QUEUE_LENGTH: usize = 1_000;
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// `[[alert]]` in the configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Receiver {
+    /// It often contains a token.
+    pub url: Secret,
+    /// The host of the URL, for logs.
+    pub host: String,
+    pub format: Format,
+    /// The codes of findings. Empty for all.
+    pub codes: BTreeSet<String>,
+    pub min_severity: Severity,
+    pub path: Option<PathPattern>,
+    /// Alerts contain only what this role may see.
+    pub role: Role,
+    pub signing_secret: Option<Secret>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Format {
+    #[default]
+    Json,
+    Slack,
+}
+
+/// A change of an incident.
+#[derive(Debug, Clone, Copy)]
+pub struct Alert<'a> {
+    pub cluster: &'a str,
+    pub incident: u64,
+    pub finding: &'a Finding,
+    pub since: Timestamp,
+    /// `None` while the incident is open.
+    pub until: Option<Timestamp>,
+    /// The time that the link shows. `None` for the present.
+    pub at: Option<Timestamp>,
+    /// The severity in the last alert about this incident.
+    pub announced: Option<Severity>,
+}
+
+/// The receivers and their queues.
+#[derive(Debug)]
+pub struct Alerts {
+    receivers: Vec<(Receiver, mpsc::Sender<String>)>,
+    public_url: String,
+    authorizer: Arc<Authorizer>,
+    counts: AlertCounts,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct AlertCounts {
+    pub delivered: Counter,
+    /// Failed attempts, and alerts that were dropped.
+    pub failed: Counter,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum SendError {
+    #[error("the request failed")]
+    Request(#[source] reqwest::Error),
+    #[error("the receiver answered with status {0}")]
+    Status(StatusCode),
+}
+
+/// The body of an alert in the format `json`.
+#[derive(Debug, Serialize)]
+struct Message<'a> {
+    event: &'static str,
+    cluster: &'a str,
+    incident: u64,
+    code: &'a str,
+    severity: Severity,
+    about: &'a FindingSubject,
+    sentence: &'a str,
+    since: Timestamp,
+    until: Option<Timestamp>,
+    url: &'a str,
+}
+
+impl Alerts {
+    /// Starts a task for each receiver. `public_url` is the address of the console in links.
+    pub fn start(
+        receivers: &[Receiver],
+        public_url: String,
+        authorizer: Arc<Authorizer>,
+        counts: AlertCounts,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Result<Self, String> {
+        let start = |receiver: &Receiver| {
+            let (sender, queue) = mpsc::channel(QUEUE_LENGTH);
+            let client = http_client::new()?;
+            let delivering = deliver(receiver.clone(), client, queue, counts.clone());
+            let stop = stop.clone();
+            tasks.spawn(async move { stop.run_until_cancelled(delivering).await });
+            Ok((receiver.clone(), sender))
+        };
+        let receivers = receivers.iter().map(start).collect::<Result<_, String>>()?;
+        Ok(Self { receivers, public_url, authorizer, counts })
+    }
+
+    pub fn has_receivers(&self) -> bool {
+        !self.receivers.is_empty()
+    }
+
+    /// Queues an alert for each receiver that needs it.
+    pub fn send(&self, alert: &Alert<'_>) {
+        let policy = self.authorizer.policy();
+        for (receiver, queue) in self.receivers.iter().filter(|(receiver, _)| receiver.needs(alert)) {
+            let visibility = policy.visibility(receiver.role, alert.cluster);
+            let Some(finding) = visibility.redact_finding(alert.finding.clone()) else { continue };
+            let body = receiver.format.body(&Alert { finding: &finding, ..*alert }, &self.public_url);
+            if queue.try_send(body).is_err() {
+                self.counts.failed.inc();
+                let (host, incident) = (&receiver.host, alert.incident);
+                tracing::error!(host, incident, "an alert was dropped, because too many are waiting");
+            }
+        }
+    }
+}
+
+/// The host of a receiver, and whether it accepted the alert.
+pub type TestResult<'a> = (&'a str, Result<(), SendError>);
+
+/// Sends a test alert to each receiver.
+pub async fn send_test<'a>(
+    receivers: &'a [Receiver],
+    cluster: &str,
+    public_url: &str,
+) -> Result<Vec<TestResult<'a>>, String> {
+    let subject = FindingSubject::Directory(ZnodePath::root());
+    let sentence = "This is a test. Nothing is wrong.".to_owned();
+    let finding = Finding::new("test", Severity::Info, subject, sentence, Vec::new());
+    let (since, finding) = (clock::now(), &finding);
+    let alert = Alert { cluster, incident: 0, finding, since, until: None, at: None, announced: None };
+    let client = http_client::new()?;
+    let mut results = Vec::new();
+    for receiver in receivers {
+        let body = receiver.format.body(&alert, public_url);
+        results.push((receiver.host.as_str(), receiver.post(&client, &body).await));
+    }
+    Ok(results)
+}
+
+/// Sends the alerts in their order. Retries while the receiver is down.
+async fn deliver(
+    receiver: Receiver,
+    client: reqwest::Client,
+    mut queue: mpsc::Receiver<String>,
+    counts: AlertCounts,
+) {
+    let host = &receiver.host;
+    while let Some(body) = queue.recv().await {
+        let mut delay = MIN_RETRY_DELAY;
+        while let Err(error) = receiver.post(&client, &body).await {
+            counts.failed.inc();
+            let cause = error_chain(&error);
+            if !error.is_temporary() {
+                tracing::error!(host, error = cause, "a receiver refused an alert");
+                break;
+            }
+            if delay == MIN_RETRY_DELAY {
+                tracing::warn!(host, error = cause, "cannot deliver an alert; trying again");
+            }
+            tokio::time::sleep(delay).await;
+            delay = (delay * 2).min(MAX_RETRY_DELAY);
+        }
+    }
+}
+
+impl Receiver {
+    /// A receiver gets an alert when an incident is severe enough, and one when it is resolved.
+    fn needs(&self, alert: &Alert<'_>) -> bool {
+        let knows = alert.announced.is_some_and(|severity| self.matches(alert.finding, severity));
+        if alert.until.is_some() {
+            knows
+        } else {
+            !knows && self.matches(alert.finding, alert.finding.severity)
+        }
+    }
+
+    fn matches(&self, finding: &Finding, severity: Severity) -> bool {
+        let mut paths = finding.about.path().into_iter().chain(&finding.members);
+        severity >= self.min_severity
+            && (self.codes.is_empty() || self.codes.contains(&finding.code))
+            && self.path.as_ref().is_none_or(|pattern| paths.any(|path| pattern.matches(path)))
+    }
+
+    async fn post(&self, client: &reqwest::Client, body: &str) -> Result<(), SendError> {
+        let mut request = client.post(self.url.expose()).header(CONTENT_TYPE, "application/json");
+        if let Some(secret) = &self.signing_secret {
+            request = request.header(SIGNATURE_HEADER, signature(secret, body));
+        }
+        let response = request.body(body.to_owned()).send().await;
+        let status = response.map_err(|error| SendError::Request(error.without_url()))?.status();
+        if status.is_success() { Ok(()) } else { Err(SendError::Status(status)) }
+    }
+}
+
+fn signature(secret: &Secret, body: &str) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes());
+    format!("sha256={}", hex::encode(hmac::sign(&key, body.as_bytes())))
+}
+
+impl SendError {
+    /// Whether another attempt may succeed.
+    fn is_temporary(&self) -> bool {
+        match self {
+            Self::Request(error) => !error.is_builder(),
+            Self::Status(status) => {
+                let is_busy = matches!(*status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS);
+                status.is_server_error() || is_busy
+            }
+        }
+    }
+}
+
+impl Format {
+    fn body(self, alert: &Alert<'_>, public_url: &str) -> String {
+        let url = &link(alert, public_url);
+        let Alert { cluster, incident, finding, since, until, .. } = *alert;
+        let body = match self {
+            Self::Slack => serde_json::to_string(&serde_json::json!({ "text": slack_text(alert, url) })),
+            Self::Json => serde_json::to_string(&Message {
+                event: if until.is_some() { "resolved" } else { "opened" },
+                cluster,
+                incident,
+                code: &finding.code,
+                severity: finding.severity,
+                about: &finding.about,
+                sentence: &finding.sentence,
+                since,
+                until,
+                url,
+            }),
+        };
+        // Both can always be serialised.
+        body.unwrap_or_default()
+    }
+}
+
+/// The page of the lock or queue.
+fn link(alert: &Alert<'_>, public_url: &str) -> String {
+    let (page, path) = match &alert.finding.about {
+        FindingSubject::Lock(path) => ("lock", Some(path)),
+        FindingSubject::Queue(path) => ("queue", Some(path)),
+        FindingSubject::Directory(path) => ("tree", Some(path)),
+        FindingSubject::Sessions(_) => ("waits", None),
+    };
+    let path = path.map(|path| ("path", path.to_string()));
+    let at = alert.at.map(|at| ("at", at.to_string()));
+    let url = format!("{public_url}/c/{}/{page}", alert.cluster);
+    let parameters = path.into_iter().chain(at);
+    reqwest::Url::parse_with_params(&url, parameters).map_or(url, String::from)
+}
+
+fn slack_text(alert: &Alert<'_>, url: &str) -> String {
+    // Otherwise the name of a client could mention a whole channel.
+    let escape = |text: &str| {
+        let text = escape_invisible(text);
+        text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+    };
+    let Finding { code, severity, about, sentence, .. } = alert.finding;
+    let state = match (alert.until, severity) {
+        (Some(_), _) => ":large_green_circle: *Resolved",
+        (None, Severity::Critical) => ":red_circle: *Critical",
+        (None, Severity::Warn) => ":large_orange_circle: *Warning",
+        (None, Severity::Info) => ":large_blue_circle: *Info",
+    };
+    let title = escape(&format!("{}, {about} ({})", code.replace('_', " "), alert.cluster));
+    format!("{state}: {title}*\n{}\n<{url}|Open in Zooscope>", escape(sentence))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn receiver() -> Receiver {
+        Receiver {
+            url: Secret::new("https://example.com/token".to_owned()),
+            host: "example.com".to_owned(),
+            format: Format::Json,
+            codes: BTreeSet::new(),
+            min_severity: Severity::Warn,
+            path: None,
+            role: Role::Viewer,
+            signing_secret: None,
+        }
+    }
+
+    fn finding(severity: Severity) -> Finding {
+        let subject = FindingSubject::Lock(ZnodePath::parse("/locks/a&b").unwrap());
+        Finding::new("waiting_long", severity, subject, "<!channel> waits".to_owned(), Vec::new())
+    }
+
+    fn alert(finding: &Finding, announced: Option<Severity>, is_open: bool) -> Alert<'_> {
+        let until = (!is_open).then_some(Timestamp(5_000));
+        Alert { cluster: "prod", incident: 7, finding, since: Timestamp(1_000), until, at: until, announced }
+    }
+
+    #[test]
+    fn receiver_gets_one_alert_when_severe_enough() {
+        use Severity::{Critical, Warn};
+        let pager = Receiver { min_severity: Critical, ..receiver() };
+        for (severity, announced, is_open, everybody, only_critical) in [
+            (Warn, None, true, true, false),
+            (Critical, Some(Warn), true, false, true),
+            (Critical, None, true, true, true),
+            (Warn, Some(Warn), false, true, false),
+            (Critical, Some(Critical), false, true, true),
+            (Critical, None, false, false, false),
+        ] {
+            let finding = finding(severity);
+            let alert = alert(&finding, announced, is_open);
+            assert_eq!(
+                (receiver().needs(&alert), pager.needs(&alert)),
+                (everybody, only_critical),
+                "{alert:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn receiver_filters_by_code_and_path() {
+        let finding = finding(Severity::Warn);
+        let pattern = |path: &str| Some(PathPattern::parse(path).unwrap());
+        for (codes, path, expected) in [
+            (vec![], pattern("/locks/**"), true),
+            (vec![], pattern("/jobs/**"), false),
+            (vec!["deadlock", "waiting_long"], None, true),
+            (vec!["deadlock"], None, false),
+        ] {
+            let codes = codes.into_iter().map(str::to_owned).collect();
+            let receiver = Receiver { codes, path, ..receiver() };
+            assert_eq!(receiver.needs(&alert(&finding, None, true)), expected, "{receiver:?}");
+        }
+    }
+
+    #[test]
+    fn slack_message_is_escaped_and_links_to_the_moment() {
+        let finding = finding(Severity::Critical);
+        let body = Format::Slack.body(&alert(&finding, None, false), "https://zk.example");
+        let text = serde_json::from_str::<serde_json::Value>(&body).unwrap()["text"].to_string();
+        assert!(
+            text.contains("waiting long, /locks/a&amp;b (prod)") && !text.contains("<!channel>"),
+            "{text}"
+        );
+        let url = "<https://zk.example/c/prod/lock?path=%2Flocks%2Fa%26b&at=1970-01-01T00%3A00%3A05.000Z|";
+        assert!(text.contains(url), "{text}");
+    }
+
+    #[test]
+    fn signature_is_hmac_sha256() {
+        // RFC 4231, test case 2.
+        let signature = signature(&Secret::new("Jefe".to_owned()), "what do ya want for nothing?");
+        assert_eq!(signature, "sha256=5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
+    }
+}

@@ -1,0 +1,414 @@
+//! The audit log: who did what, when and why. Entries are on disk before an action starts and after it ends.
+//!
+//! It is a SQLite database that is only appended to. The hash of each entry covers the entry and the hash of the previous entry.
+
+mod archive;
+mod entry;
+mod filter;
+mod redact;
+mod store;
+mod verify;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rusqlite::Connection;
+use tokio_util::sync::CancellationToken;
+use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage, AuditPhase};
+use zooscope_protocol::{Plan, Refusal, RefusalCode, Timestamp, ZnodePath};
+
+pub use entry::{Author, new_action};
+pub use filter::Filter;
+pub use store::ZnodeSnapshot;
+pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
+
+use crate::auth::Principal;
+use crate::clock;
+use crate::config;
+use crate::storage::FileError;
+use crate::telemetry::error_chain;
+use entry::{ALL_CLUSTERS, entry_from_row, new_event};
+use redact::Redactor;
+use store::Store;
+
+#[derive(Debug, Clone)]
+pub struct AuditLog {
+    store: Arc<Store>,
+    redactor: Redactor,
+    keep_days: u32,
+    denial_limit: Arc<Mutex<DenialLimit>>,
+}
+
+/// Why the log cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum AuditError {
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error("cannot {operation} `{path}`")]
+    Database {
+        path: PathBuf,
+        operation: &'static str,
+        #[source]
+        source: rusqlite::Error,
+    },
+    #[error(
+        "`{path}` has schema version {version}: it was written by a newer version of Zooscope, so start that one"
+    )]
+    SchemaVersion { path: PathBuf, version: i64 },
+    #[error("the audit log has no intent `{0}`")]
+    NoIntent(String),
+    #[error("`{0}` has more than {limit} KiB of data", limit = ZnodeSnapshot::MAX_DATA_BYTES / 1024)]
+    TooLarge(ZnodePath),
+    #[error("the server is stopping")]
+    Stopped,
+}
+
+/// The refusal of an action that cannot be recorded.
+impl From<AuditError> for Refusal {
+    fn from(error: AuditError) -> Self {
+        tracing::error!(error = %error_chain(&error), "cannot use the audit log");
+        let detail = "the audit log cannot be written, so nothing was done; see the server's log";
+        Self::new(RefusalCode::NoAudit, detail)
+    }
+}
+
+/// The detail of an intent whose transaction has no commit marker. It is compared after a restart.
+pub const NO_MARKER_DETAIL: &str = "without a marker: the console may not write below /zooscope/ops";
+
+/// The detail of the intents of a bulk job, by which they are found again.
+pub fn job_detail(job: &str) -> String {
+    format!("part of the bulk job {job}")
+}
+
+/// Who did what with which outcome, and why.
+pub fn describe_action(entry: &AuditEntry, outcome: &str) -> String {
+    let reason = entry.reason.as_deref().or(entry.detail.as_deref()).unwrap_or_default();
+    format!("{} by {}: {outcome}; {reason}", entry.kind, entry.who)
+}
+
+const MAX_ENTRIES_PER_ACTION: usize = 1_000;
+const ARCHIVE_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+
+/// Entries of actions.
+impl AuditLog {
+    pub fn open(data_dir: &Path, config: &config::Audit) -> Result<Self, AuditError> {
+        Ok(Self {
+            store: Arc::new(Store::open(data_dir)?),
+            redactor: Redactor::new(config),
+            keep_days: config.keep_days,
+            denial_limit: Arc::default(),
+        })
+    }
+
+    /// Records an action before it starts. If this fails, the action must not start.
+    pub async fn record_intent(&self, action: &AuditEntry, plan: &Plan) -> Result<(), AuditError> {
+        let mut plan = plan.clone();
+        plan.remove_password_hashes();
+        // Plans can always be serialised.
+        let plan = serde_json::to_value(plan).ok().map(|plan| self.redactor.plan(plan));
+        let entry = AuditEntry { at: clock::now(), phase: AuditPhase::Intent, plan, ..action.clone() };
+        self.append(entry).await
+    }
+
+    /// Saves znodes that an action is about to delete. If this fails, they must not be deleted.
+    pub async fn save_snapshots(
+        &self,
+        audit_id: &str,
+        snapshots: Vec<ZnodeSnapshot>,
+    ) -> Result<(), AuditError> {
+        let is_too_large = |snapshot: &&ZnodeSnapshot| snapshot.data.len() > ZnodeSnapshot::MAX_DATA_BYTES;
+        if let Some(snapshot) = snapshots.iter().find(is_too_large) {
+            return Err(AuditError::TooLarge(snapshot.path.clone()));
+        }
+        let detail = match snapshots.as_slice() {
+            [snapshot] => format!("`{}` was saved", snapshot.path),
+            snapshots => format!("{} znodes were saved", snapshots.len()),
+        };
+        let entry =
+            |intent| AuditEntry { phase: AuditPhase::Snapshot, plan: None, detail: Some(detail), ..intent };
+        self.append_to_action(audit_id, entry, snapshots).await
+    }
+
+    /// Removes znodes from the snapshots of an action that did not change them after all. Only the newest snapshots count.
+    pub async fn discard_snapshots(
+        &self,
+        audit_id: &str,
+        unchanged: &BTreeSet<&ZnodePath>,
+    ) -> Result<(), AuditError> {
+        let mut snapshots = self.snapshots(audit_id).await?;
+        let count = snapshots.len();
+        snapshots.retain(|snapshot| !unchanged.contains(&&snapshot.path));
+        if snapshots.len() == count {
+            return Ok(());
+        }
+        self.save_snapshots(audit_id, snapshots).await
+    }
+
+    /// Records that the transaction of an action has no commit marker, before it is sent.
+    pub async fn record_missing_marker(&self, audit_id: &str) -> Result<(), AuditError> {
+        let entry = |intent| AuditEntry { detail: Some(NO_MARKER_DETAIL.to_owned()), ..intent };
+        self.append_to_action(audit_id, entry, Vec::new()).await
+    }
+
+    /// Appends an entry that is derived from the intent of the action.
+    async fn append_to_action(
+        &self,
+        audit_id: &str,
+        entry: impl FnOnce(AuditEntry) -> AuditEntry + Send + 'static,
+        snapshots: Vec<ZnodeSnapshot>,
+    ) -> Result<(), AuditError> {
+        let audit_id = audit_id.to_owned();
+        let append = move |store: &Store| {
+            let intent = store.newest_intent(&audit_id)?.ok_or(AuditError::NoIntent(audit_id))?;
+            store.append(AuditEntry { at: clock::now(), ..entry(intent) }, &snapshots)
+        };
+        self.run_blocking(append).await
+    }
+
+    /// Records how an action ended: `done`, `refused` or `unknown`.
+    pub async fn record_outcome(
+        &self,
+        action: &AuditEntry,
+        outcome: &str,
+        detail: Option<String>,
+        created: Option<&ZnodePath>,
+    ) -> Result<(), AuditError> {
+        let entry = AuditEntry {
+            at: clock::now(),
+            phase: AuditPhase::Outcome,
+            outcome: Some(outcome.to_owned()),
+            detail,
+            created: created.map(ToString::to_string),
+            plan: None,
+            ..action.clone()
+        };
+        self.append(entry).await
+    }
+
+    /// The intents of actions whose outcome is not known, because the server or the connection to ZooKeeper failed.
+    pub async fn open_actions(&self) -> Result<Vec<AuditEntry>, AuditError> {
+        let sql = "SELECT * FROM log AS intent WHERE phase = 'intent' AND plan IS NOT NULL AND NOT EXISTS (
+                       SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
+                       AND phase = 'outcome' AND outcome <> 'unknown') ORDER BY seq";
+        // An action that was tried several times has several intents.
+        let newest: BTreeMap<_, _> =
+            self.query(sql, ()).await?.into_iter().map(|entry| (entry.audit_id.clone(), entry)).collect();
+        Ok(newest.into_values().collect())
+    }
+}
+
+/// Entries of other events: logins, approvals, and changes of the console's own settings.
+impl AuditLog {
+    /// Records a change before it is made. If this fails, the change must not be made.
+    pub async fn record_event_intent(
+        &self,
+        author: impl Into<Author>,
+        kind: &str,
+        detail: String,
+    ) -> Result<AuditEntry, Refusal> {
+        let event = new_event(author.into(), kind, detail);
+        self.append(event.clone()).await?;
+        Ok(event)
+    }
+
+    /// Records whether the change was made; `error` is the reason if it was not.
+    pub async fn record_event_outcome(&self, event: AuditEntry, error: Option<String>) {
+        let outcome = if error.is_some() { "refused" } else { "done" };
+        let detail = error.or_else(|| event.detail.clone());
+        if let Err(error) = self.record_outcome(&event, outcome, detail, None).await {
+            tracing::error!(audit_id = event.audit_id, error = %error_chain(&error), "an outcome is not in the audit log");
+        }
+    }
+
+    /// Records something that has already happened.
+    pub async fn record_event(
+        &self,
+        author: impl Into<Author>,
+        kind: &str,
+        detail: String,
+    ) -> Result<(), Refusal> {
+        let event = new_event(author.into(), kind, detail);
+        let detail = event.detail.clone();
+        Ok(self.record_outcome(&event, "done", detail, None).await?)
+    }
+
+    /// Records something about one cluster right before it happens, for example an export of znodes.
+    pub async fn record_cluster_event(
+        &self,
+        principal: &Principal,
+        kind: &str,
+        cluster: &str,
+        path: Option<&ZnodePath>,
+        detail: String,
+    ) -> Result<(), Refusal> {
+        let mut event = new_event(principal.into(), kind, String::new());
+        (event.cluster, event.path) = (cluster.to_owned(), path.map(ToString::to_string));
+        Ok(self.record_outcome(&event, "done", Some(detail), None).await?)
+    }
+
+    /// Records that something was forbidden. Above a limit, denials are only counted.
+    pub async fn record_denial(
+        &self,
+        author: impl Into<Author>,
+        kind: &str,
+        cluster: Option<&str>,
+        path: Option<&ZnodePath>,
+        reason: String,
+    ) {
+        let mut event = new_event(author.into(), kind, String::new());
+        let Some(suppressed) = self.denial_limit.lock().admit(event.at) else { return };
+        let detail = match suppressed {
+            0 => reason,
+            suppressed => format!("{reason}; {suppressed} earlier denials were not recorded"),
+        };
+        event.cluster = cluster.unwrap_or(ALL_CLUSTERS).to_owned();
+        event.path = path.map(ToString::to_string);
+        if let Err(error) = self.record_outcome(&event, "denied", Some(detail), None).await {
+            tracing::error!(audit_id = event.audit_id, error = %error_chain(&error), "a denial is not in the audit log");
+        }
+    }
+
+    /// Returns the result, and records it if a permission is missing.
+    pub async fn record_if_denied<T>(
+        &self,
+        principal: &Principal,
+        kind: &str,
+        cluster: Option<&str>,
+        path: Option<&ZnodePath>,
+        result: Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        if let Err(Refusal { code: RefusalCode::Forbidden, detail }) = &result {
+            self.record_denial(principal, kind, cluster, path, detail.clone()).await;
+        }
+        result
+    }
+
+    /// Adds an outcome to events that were interrupted by a crash of the server.
+    pub async fn close_open_events(&self) -> Result<(), AuditError> {
+        let sql = "SELECT * FROM log AS intent WHERE phase = 'intent' AND plan IS NULL AND NOT EXISTS (
+                       SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq) ORDER BY seq";
+        for event in self.query(sql, ()).await? {
+            let detail = event.detail.as_deref().unwrap_or_default();
+            let detail =
+                format!("the server stopped during this change; check whether it was made: {detail}");
+            self.record_outcome(&event, "unknown", Some(detail), None).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Reading and archiving.
+impl AuditLog {
+    /// A page of the entries that match a filter, newest first.
+    pub async fn page(&self, filter: Filter, limit: usize) -> Result<AuditPage, AuditError> {
+        let (condition, mut values) = filter.to_sql();
+        values.push(i64::try_from(limit).unwrap_or(i64::MAX - 1).saturating_add(1).into());
+        let sql = format!("SELECT * FROM log WHERE {condition} ORDER BY seq DESC LIMIT ?");
+        let mut items = self.query(&sql, rusqlite::params_from_iter(values)).await?;
+        let has_more = items.len() > limit;
+        items.truncate(limit);
+        let next = items.last().filter(|_| has_more).map(|entry| entry.seq);
+        Ok(AuditPage { items, next })
+    }
+
+    pub async fn action(&self, audit_id: &str) -> Result<Option<AuditAction>, AuditError> {
+        let sql = format!("SELECT * FROM log WHERE audit_id = ? ORDER BY seq LIMIT {MAX_ENTRIES_PER_ACTION}");
+        let lines = self.query(&sql, [audit_id.to_owned()]).await?;
+        if lines.is_empty() {
+            return Ok(None);
+        }
+        let snapshots = self.snapshots(audit_id).await?;
+        let snapshots = snapshots.into_iter().map(|snapshot| self.redactor.snapshot(snapshot)).collect();
+        Ok(Some(AuditAction { audit_id: audit_id.to_owned(), lines, snapshots }))
+    }
+
+    /// The outcomes of all transactions of a bulk job that changed znodes and saved them first, the newest first.
+    pub async fn job_transactions(&self, job: &str) -> Result<Vec<AuditEntry>, AuditError> {
+        let sql = "SELECT * FROM log WHERE outcome = 'done'
+                       AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND detail = ?)
+                       AND EXISTS (SELECT 1 FROM log AS saved WHERE saved.audit_id = log.audit_id AND saved.images IS NOT NULL)
+                   ORDER BY seq DESC";
+        self.query(sql, [job_detail(job)]).await
+    }
+
+    /// The znodes that an action deleted, with all of their data.
+    pub async fn snapshots(&self, audit_id: &str) -> Result<Vec<ZnodeSnapshot>, AuditError> {
+        let audit_id = audit_id.to_owned();
+        self.store.read(move |connection| store::load_snapshots(connection, &audit_id)).await
+    }
+
+    /// Archives old entries immediately and then once a day, until the server stops.
+    pub async fn archive_daily(self, stop: CancellationToken) {
+        loop {
+            let oldest = Timestamp(clock::now().0 - i64::from(self.keep_days) * DAY_MS);
+            match self.run_blocking(move |store| archive::archive(store, oldest)).await {
+                Ok(Some(path)) => tracing::info!(path = %path.display(), "archived old audit entries"),
+                Ok(None) => {}
+                Err(error) => {
+                    tracing::error!(error = %error_chain(&error), "cannot archive old audit entries");
+                }
+            }
+            tokio::select! {
+                () = stop.cancelled() => return,
+                () = tokio::time::sleep(ARCHIVE_INTERVAL) => {}
+            }
+        }
+    }
+
+    async fn query(
+        &self,
+        sql: &str,
+        params: impl rusqlite::Params + Send + 'static,
+    ) -> Result<Vec<AuditEntry>, AuditError> {
+        let sql = sql.to_owned();
+        let query = move |connection: &mut Connection| {
+            connection.prepare(&sql)?.query_map(params, entry_from_row)?.collect()
+        };
+        self.store.read(query).await
+    }
+
+    async fn append(&self, entry: AuditEntry) -> Result<(), AuditError> {
+        self.run_blocking(move |store| store.append(entry, &[])).await
+    }
+
+    async fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Store) -> Result<T, AuditError> + Send + 'static,
+    ) -> Result<T, AuditError> {
+        let store = self.store.clone();
+        tokio::task::spawn_blocking(move || work(&store)).await.unwrap_or(Err(AuditError::Stopped))
+    }
+}
+
+/// Limits how many denials are recorded, so that an attacker cannot fill the disk.
+#[derive(Debug, Default)]
+struct DenialLimit {
+    window_start: Timestamp,
+    recorded: u32,
+    suppressed: u32,
+}
+
+impl DenialLimit {
+    const PER_MINUTE: u32 = 60;
+    const MINUTE_MS: u64 = 60_000;
+
+    /// Returns how many denials were suppressed since the last recorded one; `None` if the next one is suppressed too.
+    fn admit(&mut self, now: Timestamp) -> Option<u32> {
+        if self.window_start.millis_until(now) >= Self::MINUTE_MS || now < self.window_start {
+            (self.window_start, self.recorded) = (now, 0);
+        }
+        if self.recorded >= Self::PER_MINUTE {
+            self.suppressed = self.suppressed.saturating_add(1);
+            return None;
+        }
+        self.recorded += 1;
+        Some(std::mem::take(&mut self.suppressed))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,166 @@
+//! Moves old entries to an archive with the same schema. The log keeps an anchor with the number and hash of the last archived entry, and
+//! an entry that confirms the anchor.
+
+use std::path::{Path, PathBuf};
+
+use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior, params};
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::api::{AuditEntry, AuditPhase};
+
+use super::AuditError;
+use super::entry::{Author, COLUMNS, Hash, insert_entry, last_entry, new_action};
+use super::store::{self, Store};
+
+/// The kind of the entries that confirm anchors.
+const KIND: &str = "archive";
+
+/// Archives the entries before a time, and returns the path of the archive. Unfinished actions and everything after them stay in the
+/// log. Blocks.
+pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf>, AuditError> {
+    let mut writer = store.writer.lock();
+    let Some((seq, hash)) = last_archivable(&writer, before).map_err(store.database_error("read"))? else {
+        return Ok(None);
+    };
+    let name = format!("audit-{seq}.db");
+    let path = store.folder.join(&name);
+    // A crash may have left an incomplete archive, whose entries are still in the log.
+    for suffix in ["", "-wal", "-shm"] {
+        std::fs::remove_file(store.folder.join(format!("{name}{suffix}"))).ok();
+    }
+    drop(store::open(&path)?);
+    copy(&writer, &path, seq).map_err(store.database_error("archive"))?;
+    remove_archived(&mut writer, seq, &hash, &name).map_err(store.database_error("archive"))?;
+    Ok(Some(path))
+}
+
+fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Result<Option<(u64, Hash)>> {
+    // Times may not increase with the number, because the clock can be set back.
+    let first_new = "SELECT min(seq) FROM log WHERE at >= ?";
+    let first_new: Option<i64> = connection.query_row(first_new, [before.0], |row| row.get(0))?;
+    let first_open = "SELECT min(seq) FROM log AS intent WHERE phase = 'intent' AND NOT EXISTS (
+                    SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
+                    AND phase = 'outcome' AND (outcome <> 'unknown' OR intent.plan IS NULL) AND (?1 IS NULL OR seq < ?1))";
+    let first_open: Option<i64> = connection.query_row(first_open, [first_new], |row| row.get(0))?;
+    let end = first_new.into_iter().chain(first_open).min().unwrap_or(i64::MAX);
+    let last = "SELECT seq, hash FROM log WHERE seq < ? ORDER BY seq DESC LIMIT 1";
+    let pair = |row: &rusqlite::Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
+    connection.query_row(last, [end], pair).optional()
+}
+
+fn copy(connection: &Connection, path: &Path, seq: u64) -> rusqlite::Result<()> {
+    let columns = COLUMNS.join(", ");
+    let seq = seq.cast_signed();
+    connection.execute("ATTACH DATABASE ? AS archive", [path.to_string_lossy()])?;
+    let copied = (|| {
+        let transaction = connection.unchecked_transaction()?;
+        transaction.execute(
+            &format!(
+                "INSERT INTO archive.log ({columns}, prev_hash, hash)
+                 SELECT {columns}, prev_hash, hash FROM main.log WHERE seq <= ? ORDER BY seq"
+            ),
+            [seq],
+        )?;
+        transaction.execute("INSERT INTO archive.image SELECT * FROM main.image WHERE line <= ?", [seq])?;
+        transaction.execute("INSERT INTO archive.anchor SELECT * FROM main.anchor", [])?;
+        transaction.commit()
+    })();
+    connection.execute("DETACH DATABASE archive", [])?;
+    copied
+}
+
+fn remove_archived(connection: &mut Connection, seq: u64, hash: &Hash, name: &str) -> rusqlite::Result<()> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    let (newest, previous) = last_entry(&transaction)?;
+    let entry = AuditEntry {
+        seq: newest + 1,
+        phase: AuditPhase::Outcome,
+        outcome: Some("done".to_owned()),
+        detail: Some(archive_detail(seq, hash, name)),
+        ..new_action(Author::console(), &hex::encode(hash)[..32], KIND)
+    };
+    insert_entry(&transaction, &entry, None, &previous)?;
+    let seq = seq.cast_signed();
+    transaction.execute("INSERT INTO anchor (seq, hash, file) VALUES (?, ?, ?)", params![seq, hash, name])?;
+    transaction.execute("DELETE FROM image WHERE line <= ?", [seq])?;
+    transaction.execute("DELETE FROM log WHERE seq <= ?", [seq])?;
+    transaction.commit()
+}
+
+/// Logs contain this text, so it must not change.
+fn archive_detail(seq: u64, hash: &Hash, name: &str) -> String {
+    format!("entries up to {seq}, whose hash is {}, are in `{name}`", hex::encode(hash))
+}
+
+/// Whether an entry confirms an anchor.
+pub(super) fn is_recorded(connection: &Connection, seq: u64, hash: &Hash) -> rusqlite::Result<bool> {
+    let name = "SELECT file FROM anchor WHERE seq = ?";
+    let name: String = connection.query_row(name, [seq.cast_signed()], |row| row.get(0))?;
+    let exists = "SELECT EXISTS (SELECT 1 FROM log WHERE kind = ? AND detail = ?)";
+    connection.query_row(exists, params![KIND, archive_detail(seq, hash, &name)], |row| row.get(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::audit::{AuditLog, Filter, VerifyError, verify};
+    use crate::config;
+
+    fn entry(at: i64, id: &str, phase: AuditPhase) -> AuditEntry {
+        let outcome = (phase == AuditPhase::Outcome).then(|| "done".to_owned());
+        AuditEntry { at: Timestamp(at), phase, outcome, ..new_action(Author::console(), id, "release") }
+    }
+
+    fn filled_store(folder: &Path) -> Store {
+        let store = Store::open(folder).unwrap();
+        for (at, id) in [(10, "a"), (20, "b"), (30, "c")] {
+            store.append(entry(at, id, AuditPhase::Intent), &[]).unwrap();
+            store.append(entry(at + 1, id, AuditPhase::Outcome), &[]).unwrap();
+        }
+        store
+    }
+
+    #[tokio::test]
+    async fn archiving_keeps_log_and_archive_verifiable() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = filled_store(folder.path());
+        let first = archive(&store, Timestamp(20)).unwrap().unwrap();
+        assert_eq!(first, folder.path().join("audit-2.db"));
+        assert_eq!(verify(folder.path(), Some(&first), &[]).unwrap().entries, 2);
+        let second = archive(&store, Timestamp(30)).unwrap().unwrap();
+        assert_eq!(verify(folder.path(), Some(&second), &[]).unwrap().seq, 4);
+        assert_eq!(archive(&store, Timestamp(30)).unwrap(), None, "all old entries are archived");
+        drop(store);
+        let audit = AuditLog::open(folder.path(), &config::Audit::default()).unwrap();
+        let page = audit.page(Filter::default(), 10).await.unwrap();
+        let entries: Vec<_> = page.items.iter().map(|entry| (entry.seq, entry.kind.as_str())).collect();
+        assert_eq!(entries, [(8, "archive"), (7, "archive"), (6, "release"), (5, "release")]);
+        assert_eq!(verify(folder.path(), None, &[]).unwrap().entries, 4);
+    }
+
+    #[test]
+    fn open_action_and_later_entries_are_not_archived() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open(folder.path()).unwrap();
+        store.append(entry(10, "a", AuditPhase::Intent), &[]).unwrap();
+        store.append(entry(11, "b", AuditPhase::Intent), &[]).unwrap();
+        store.append(entry(12, "b", AuditPhase::Outcome), &[]).unwrap();
+        assert_eq!(archive(&store, Timestamp(1_000)).unwrap(), None);
+        store.append(entry(2_000, "a", AuditPhase::Outcome), &[]).unwrap();
+        assert_eq!(archive(&store, Timestamp(1_000)).unwrap(), None, "its outcome is not old");
+        assert!(archive(&store, Timestamp(3_000)).unwrap().is_some());
+    }
+
+    #[test]
+    fn unrecorded_anchor_fails_verification() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = filled_store(folder.path());
+        let writer = store.writer.lock();
+        assert!(writer.execute("DELETE FROM log WHERE seq = 1", []).is_err());
+        assert!(writer.execute("UPDATE log SET who = 'nobody' WHERE seq = 1", []).is_err());
+        let forged = "INSERT INTO anchor SELECT seq, hash, 'x' FROM log WHERE seq = 2";
+        writer.execute(forged, []).unwrap();
+        writer.execute("DELETE FROM log WHERE seq <= 2", []).unwrap();
+        let error = verify(folder.path(), None, &[]).unwrap_err();
+        assert!(matches!(error, VerifyError::Corrupt { seq: 3, .. }), "{error}");
+    }
+}

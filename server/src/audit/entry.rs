@@ -1,0 +1,228 @@
+//! Entries of the audit log: who wrote them, their database rows and their hashes.
+//!
+//! A hash covers the stored values themselves. Each is preceded by its type and length, so that different rows have different bytes.
+//! Verifying a log requires only SHA-256 and the order of the columns.
+
+use std::net::IpAddr;
+
+use rusqlite::types::{Value, ValueRef};
+use rusqlite::{Connection, OptionalExtension as _, Row, Transaction};
+use sha2::{Digest as _, Sha256};
+use zooscope_protocol::api::{AuditEntry, AuditIdentity, AuditPhase};
+use zooscope_protocol::{Role, SessionId, Timestamp, Zxid};
+
+use crate::auth::Principal;
+use crate::clock;
+use crate::secret::random_id;
+
+/// Who did something, as the log shows it.
+#[derive(Debug, Clone)]
+pub struct Author {
+    name: String,
+    subject: String,
+    role: Option<Role>,
+    address: Option<IpAddr>,
+}
+
+impl Author {
+    pub fn unauthenticated(name: impl Into<String>, address: IpAddr) -> Self {
+        Self { name: name.into(), subject: String::new(), role: None, address: Some(address) }
+    }
+
+    pub(super) fn console() -> Self {
+        Self { name: "zooscope".to_owned(), subject: String::new(), role: None, address: None }
+    }
+}
+
+impl From<&Principal> for Author {
+    fn from(principal: &Principal) -> Self {
+        Self {
+            name: principal.name.clone(),
+            subject: principal.subject.clone(),
+            role: Some(principal.role),
+            address: Some(principal.address),
+        }
+    }
+}
+
+/// The cluster of an entry that is about all of them.
+pub(super) const ALL_CLUSTERS: &str = "*";
+
+/// The common part of all entries of an action.
+pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: &str) -> AuditEntry {
+    let Author { name, subject, role, address } = author.into();
+    AuditEntry {
+        seq: 0,
+        audit_id: audit_id.to_owned(),
+        at: clock::now(),
+        phase: AuditPhase::Intent,
+        cluster: ALL_CLUSTERS.to_owned(),
+        who: name,
+        subject,
+        role,
+        address,
+        kind: kind.to_owned(),
+        path: None,
+        reason: None,
+        ticket: None,
+        identity: None,
+        plan: None,
+        outcome: None,
+        detail: None,
+        created: None,
+        hash: String::new(),
+    }
+}
+
+pub(super) fn new_event(author: Author, kind: &str, detail: String) -> AuditEntry {
+    AuditEntry { detail: Some(detail), ..new_action(author, &random_id()[..32], kind) }
+}
+
+pub(super) type Hash = [u8; 32];
+
+/// The previous hash of the first entry.
+pub(super) const ZERO_HASH: Hash = [0; 32];
+
+/// The columns that the hash covers, in this order.
+pub(super) const COLUMNS: [&str; 21] = [
+    "seq", "audit_id", "at", "phase", "cluster", "who", "subject", "role", "address", "kind", "path",
+    "reason", "ticket", "czxid", "version", "session", "plan", "outcome", "detail", "created", "images",
+];
+
+/// Distinguishes hashes of entries from all other hashes.
+const HASH_PREFIX: &[u8] = b"zooscope audit 1\n";
+
+/// Inserts an entry, and returns its hash. `snapshots` is the hash of the znodes that are saved with it.
+pub(super) fn insert_entry(
+    transaction: &Transaction<'_>,
+    entry: &AuditEntry,
+    snapshots: Option<Hash>,
+    previous: &Hash,
+) -> rusqlite::Result<Hash> {
+    let identity = entry.identity;
+    let mut values: Vec<Value> = vec![
+        entry.seq.cast_signed().into(),
+        entry.audit_id.clone().into(),
+        entry.at.0.into(),
+        entry.phase.name().to_owned().into(),
+        entry.cluster.clone().into(),
+        entry.who.clone().into(),
+        entry.subject.clone().into(),
+        entry.role.map(|role| role.name().to_owned()).into(),
+        entry.address.map(|address| address.to_string()).into(),
+        entry.kind.clone().into(),
+        entry.path.clone().into(),
+        entry.reason.clone().into(),
+        entry.ticket.clone().into(),
+        identity.map(|identity| identity.czxid.0).into(),
+        identity.map(|identity| identity.version).into(),
+        identity.and_then(|identity| identity.session).map(|session| session.0).into(),
+        entry.plan.as_ref().map(ToString::to_string).into(),
+        entry.outcome.clone().into(),
+        entry.detail.clone().into(),
+        entry.created.clone().into(),
+        snapshots.map(|hash| hash.to_vec()).into(),
+    ];
+    let hash = entry_hash(previous, values.iter().map(ValueRef::from));
+    values.extend([previous.to_vec().into(), hash.to_vec().into()]);
+    let placeholders = vec!["?"; values.len()].join(", ");
+    let sql = format!("INSERT INTO log ({}, prev_hash, hash) VALUES ({placeholders})", COLUMNS.join(", "));
+    transaction.prepare_cached(&sql)?.execute(rusqlite::params_from_iter(values))?;
+    Ok(hash)
+}
+
+pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
+    let phase: String = row.get("phase")?;
+    let czxid: Option<i64> = row.get("czxid")?;
+    let version: Option<i32> = row.get("version")?;
+    let session: Option<i64> = row.get("session")?;
+    let role: Option<String> = row.get("role")?;
+    let address: Option<String> = row.get("address")?;
+    let plan: Option<String> = row.get("plan")?;
+    Ok(AuditEntry {
+        seq: row.get::<_, i64>("seq")?.cast_unsigned(),
+        audit_id: row.get("audit_id")?,
+        at: Timestamp(row.get("at")?),
+        phase: AuditPhase::ALL.into_iter().find(|known| known.name() == phase).unwrap_or(AuditPhase::Outcome),
+        cluster: row.get("cluster")?,
+        who: row.get("who")?,
+        subject: row.get("subject")?,
+        role: role.and_then(|role| Role::ALL.into_iter().find(|known| known.name() == role)),
+        address: address.and_then(|address| address.parse().ok()),
+        kind: row.get("kind")?,
+        path: row.get("path")?,
+        reason: row.get("reason")?,
+        ticket: row.get("ticket")?,
+        identity: czxid.zip(version).map(|(czxid, version)| AuditIdentity {
+            czxid: Zxid(czxid),
+            version,
+            session: session.map(SessionId),
+        }),
+        plan: plan.and_then(|plan| serde_json::from_str(&plan).ok()),
+        outcome: row.get("outcome")?,
+        detail: row.get("detail")?,
+        created: row.get("created")?,
+        hash: hex::encode(row.get::<_, Hash>("hash")?),
+    })
+}
+
+/// The number and hash of the newest entry, also if it is already archived.
+pub(super) fn last_entry(connection: &Connection) -> rusqlite::Result<(u64, Hash)> {
+    let read = |sql| {
+        let pair = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
+        connection.prepare_cached(sql)?.query_row([], pair).optional()
+    };
+    Ok(read("SELECT seq, hash FROM log ORDER BY seq DESC LIMIT 1")?
+        .or(read("SELECT seq, hash FROM anchor ORDER BY seq DESC LIMIT 1")?)
+        .unwrap_or((0, ZERO_HASH)))
+}
+
+pub(super) fn entry_hash<'a>(previous: &Hash, values: impl Iterator<Item = ValueRef<'a>>) -> Hash {
+    let mut hash = Sha256::new();
+    hash.update(HASH_PREFIX);
+    hash.update(previous);
+    values.for_each(|value| hash_value(&mut hash, value));
+    hash.finalize().into()
+}
+
+pub(super) fn hash_value(hash: &mut Sha256, value: ValueRef<'_>) {
+    let (kind, bytes): (u8, &[u8]) = match value {
+        ValueRef::Null => return hash.update([0]),
+        ValueRef::Integer(number) => {
+            hash.update([1]);
+            return hash.update(number.to_be_bytes());
+        }
+        ValueRef::Text(bytes) => (2, bytes),
+        ValueRef::Blob(bytes) => (3, bytes),
+        // No column has this type, but a forged value must not have the hash of another one.
+        ValueRef::Real(number) => {
+            hash.update([4]);
+            return hash.update(number.to_bits().to_be_bytes());
+        }
+    };
+    hash.update([kind]);
+    hash.update((bytes.len() as u64).to_be_bytes());
+    hash.update(bytes);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn different_values_have_different_hashes() {
+        let hash = |values: &[Value]| entry_hash(&ZERO_HASH, values.iter().map(ValueRef::from));
+        let text = |text: &str| Value::Text(text.to_owned());
+        let pairs = [
+            (vec![text("ab"), text("c")], vec![text("a"), text("bc")]),
+            (vec![text("")], vec![Value::Null]),
+            (vec![Value::Integer(0)], vec![Value::Null]),
+            (vec![Value::Integer(0)], vec![Value::Real(0.0)]),
+            (vec![text("a")], vec![Value::Blob(b"a".to_vec())]),
+        ];
+        for (one, other) in pairs {
+            assert_ne!(hash(&one), hash(&other), "{one:?} {other:?}");
+        }
+        assert_ne!(entry_hash(&ZERO_HASH, std::iter::empty()), entry_hash(&[1; 32], std::iter::empty()));
+    }
+}

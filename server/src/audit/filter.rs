@@ -1,0 +1,93 @@
+//! Which entries of the log a page contains.
+
+use rusqlite::types::Value;
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+/// Conditions that an entry must meet. `None` and empty lists match all entries.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Filter {
+    /// Only entries with a lower number.
+    pub after: Option<u64>,
+    pub subject: Option<String>,
+    /// A part of the author's name, subject or address.
+    pub who: Option<String>,
+    pub kinds: Vec<String>,
+    pub cluster: Option<String>,
+    /// This znode or one below it.
+    pub path: Option<ZnodePath>,
+    /// An outcome, or [`Filter::OPEN_OUTCOME`].
+    pub outcome: Option<String>,
+    pub from: Option<Timestamp>,
+    /// Exclusive.
+    pub to: Option<Timestamp>,
+    /// A part of any text of the entry. Ignores the case of ASCII letters.
+    pub text: Option<String>,
+    /// Only the newest entry of each action.
+    pub newest: bool,
+}
+
+impl Filter {
+    /// Matches the last entry of actions without an outcome.
+    pub const OPEN_OUTCOME: &'static str = "open";
+
+    /// The SQL condition and its parameters.
+    pub(super) fn to_sql(&self) -> (String, Vec<Value>) {
+        const LAST: &str = "NOT EXISTS (SELECT 1 FROM log AS later WHERE later.audit_id = log.audit_id AND later.seq > log.seq)";
+        let mut conditions: Vec<String> = Vec::new();
+        let mut values: Vec<Value> = Vec::new();
+        let mut add = |condition: &str, parameters: Vec<Value>| {
+            conditions.push(condition.to_owned());
+            values.extend(parameters);
+        };
+        if let Some(after) = self.after {
+            add("seq < ?", vec![i64::try_from(after).unwrap_or(i64::MAX).into()]);
+        }
+        if let Some(from) = self.from {
+            add("at >= ?", vec![from.0.into()]);
+        }
+        if let Some(to) = self.to {
+            add("at < ?", vec![to.0.into()]);
+        }
+        if let Some(subject) = &self.subject {
+            add("subject = ?", vec![subject.clone().into()]);
+        }
+        if let Some(cluster) = &self.cluster {
+            add("cluster = ?", vec![cluster.clone().into()]);
+        }
+        if !self.kinds.is_empty() {
+            let placeholders = vec!["?"; self.kinds.len()].join(", ");
+            add(&format!("kind IN ({placeholders})"), self.kinds.iter().cloned().map(Value::from).collect());
+        }
+        if let Some(path) = self.path.as_ref().filter(|path| !path.is_root()) {
+            // `0` is the character after `/`.
+            let range = [path.to_string(), format!("{path}/"), format!("{path}0")];
+            add("(path = ? OR path >= ? AND path < ?)", range.map(Value::from).to_vec());
+        }
+        match self.outcome.as_deref() {
+            Some(Self::OPEN_OUTCOME) => add(&format!("outcome IS NULL AND {LAST}"), Vec::new()),
+            Some(outcome) => add("outcome = ?", vec![outcome.to_owned().into()]),
+            None => {}
+        }
+        if self.newest {
+            add(LAST, Vec::new());
+        }
+        let author = ["who", "subject", "address"].as_slice();
+        let texts = ["who", "subject", "address", "kind", "path", "reason", "ticket", "detail", "audit_id"];
+        for (text, columns) in [(&self.who, author), (&self.text, &texts)] {
+            if let Some(text) = text {
+                let any: Vec<_> =
+                    columns.iter().map(|column| format!(r"{column} LIKE ? ESCAPE '\'")).collect();
+                let pattern = Value::Text(like_pattern(text));
+                add(&format!("({})", any.join(" OR ")), vec![pattern; columns.len()]);
+            }
+        }
+        let condition = if conditions.is_empty() { "TRUE".to_owned() } else { conditions.join(" AND ") };
+        (condition, values)
+    }
+}
+
+/// The LIKE pattern for everything that contains a text.
+fn like_pattern(text: &str) -> String {
+    let escaped = text.replace('\\', r"\\").replace('%', r"\%").replace('_', r"\_");
+    format!("%{escaped}%")
+}

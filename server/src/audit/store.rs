@@ -1,0 +1,224 @@
+//! The database.
+//!
+//! One connection writes. Readers have read-only connections of their own. In WAL mode, readers and the writer don't wait for each
+//! other.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rusqlite::types::{Type, ValueRef};
+use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior, params};
+use sha2::{Digest as _, Sha256};
+use tokio::sync::Semaphore;
+use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::{AclEntry, Stat, ZnodePath};
+
+use super::AuditError;
+use super::entry::{Hash, entry_from_row, hash_value, insert_entry, last_entry};
+use crate::storage::{
+    FileError, open_database, open_read_only, private_file, sync_folder, write_atomic_unsynced,
+};
+use crate::telemetry::error_chain;
+
+pub(super) const FILE: &str = "audit.db";
+/// The file with the number and hash of the newest entry.
+pub(super) const HEAD_FILE: &str = "audit.head";
+
+const SCHEMA_VERSION: i64 = 1;
+const MAX_READERS: usize = 4;
+
+/// Entries are never changed. Only archived ones are deleted, up to the newest anchor.
+const SCHEMA: &str = "
+CREATE TABLE log (
+    seq INTEGER PRIMARY KEY, audit_id TEXT NOT NULL, at INTEGER NOT NULL, phase TEXT NOT NULL, cluster TEXT NOT NULL,
+    who TEXT NOT NULL, subject TEXT NOT NULL, role TEXT, address TEXT, kind TEXT NOT NULL, path TEXT, reason TEXT,
+    ticket TEXT, czxid INTEGER, version INTEGER, session INTEGER, plan TEXT, outcome TEXT, detail TEXT, created TEXT,
+    images BLOB, prev_hash BLOB NOT NULL, hash BLOB NOT NULL
+) STRICT;
+CREATE INDEX log_action ON log (audit_id, seq);
+CREATE TABLE image (
+    line INTEGER NOT NULL, place INTEGER NOT NULL, path TEXT NOT NULL, data BLOB NOT NULL, acl TEXT NOT NULL,
+    stat TEXT NOT NULL, PRIMARY KEY (line, place)
+) STRICT;
+CREATE TABLE anchor (seq INTEGER PRIMARY KEY, hash BLOB NOT NULL, file TEXT NOT NULL) STRICT;
+CREATE TRIGGER log_kept BEFORE UPDATE ON log BEGIN SELECT RAISE(ABORT, 'the audit log is never changed'); END;
+CREATE TRIGGER image_kept BEFORE UPDATE ON image BEGIN SELECT RAISE(ABORT, 'the audit log is never changed'); END;
+CREATE TRIGGER anchor_kept BEFORE UPDATE ON anchor BEGIN SELECT RAISE(ABORT, 'the audit log is never changed'); END;
+CREATE TRIGGER log_stays BEFORE DELETE ON log
+    WHEN OLD.seq > (SELECT coalesce(max(seq), 0) FROM anchor)
+    BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
+CREATE TRIGGER image_stays BEFORE DELETE ON image
+    WHEN OLD.line > (SELECT coalesce(max(seq), 0) FROM anchor)
+    BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
+CREATE TRIGGER anchor_stays BEFORE DELETE ON anchor BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
+";
+
+#[derive(Debug)]
+pub(super) struct Store {
+    pub(super) folder: PathBuf,
+    path: PathBuf,
+    pub(super) writer: Mutex<Connection>,
+    readers: Arc<Semaphore>,
+}
+
+impl Store {
+    pub(super) fn open(folder: &Path) -> Result<Self, AuditError> {
+        std::fs::create_dir_all(folder).map_err(|source| FileError::new("create", folder, source))?;
+        let path = folder.join(FILE);
+        let writer = open(&path)?;
+        sync_folder(folder).map_err(|source| FileError::new("sync", folder, source))?;
+        Ok(Self {
+            folder: folder.to_owned(),
+            path,
+            writer: Mutex::new(writer),
+            readers: Arc::new(Semaphore::new(MAX_READERS)),
+        })
+    }
+
+    /// Appends an entry and the znodes that are saved with it. Blocks until they are on disk.
+    pub(super) fn append(
+        &self,
+        mut entry: AuditEntry,
+        snapshots: &[ZnodeSnapshot],
+    ) -> Result<(), AuditError> {
+        let mut writer = self.writer.lock();
+        append(&mut writer, &mut entry, snapshots).map_err(self.database_error("write"))?;
+        // The lock is still held, so that the newest entry is the last in `audit.head`.
+        let AuditEntry { seq, audit_id, hash, .. } = &entry;
+        tracing::info!(audit_id, seq, hash, "audit");
+        let head = self.folder.join(HEAD_FILE);
+        if let Err(error) = write_atomic_unsynced(&head, format!("{seq} {hash}\n").as_bytes()) {
+            tracing::warn!(error = %error_chain(&error), "the newest entry of the audit log is not in `audit.head`");
+        }
+        Ok(())
+    }
+
+    /// Blocks. It uses the writer, so that slow searches of the log don't delay actions.
+    pub(super) fn newest_intent(&self, audit_id: &str) -> Result<Option<AuditEntry>, AuditError> {
+        let sql = "SELECT * FROM log WHERE audit_id = ? AND phase = 'intent' ORDER BY seq DESC LIMIT 1";
+        let writer = self.writer.lock();
+        writer.query_row(sql, [audit_id], entry_from_row).optional().map_err(self.database_error("read"))
+    }
+
+    pub(super) async fn read<T: Send + 'static>(
+        self: &Arc<Self>,
+        query: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
+    ) -> Result<T, AuditError> {
+        let permit = self.readers.clone().acquire_owned().await.map_err(|_| AuditError::Stopped)?;
+        let store = self.clone();
+        let result = tokio::task::spawn_blocking(move || {
+            // The query continues after its caller is cancelled, so it owns the permit.
+            let _permit = permit;
+            let mut reader = open_read_only(&store.path).map_err(store.database_error("open"))?;
+            query(&mut reader).map_err(store.database_error("read"))
+        });
+        result.await.unwrap_or(Err(AuditError::Stopped))
+    }
+
+    pub(super) fn database_error(
+        &self,
+        operation: &'static str,
+    ) -> impl FnOnce(rusqlite::Error) -> AuditError + use<> {
+        let path = self.path.clone();
+        move |source| AuditError::Database { path, operation, source }
+    }
+}
+
+/// Opens a database for writing, and creates it if it is missing.
+pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
+    let database_error = |source| AuditError::Database { path: path.to_owned(), operation: "open", source };
+    private_file().append(true).open(path).map_err(|source| FileError::new("open", path, source))?;
+    // Commits return when they are on disk.
+    let (connection, version) =
+        open_database(path, "full", SCHEMA_VERSION, SCHEMA).map_err(database_error)?;
+    if version != SCHEMA_VERSION {
+        return Err(AuditError::SchemaVersion { path: path.to_owned(), version });
+    }
+    Ok(connection)
+}
+
+fn append(
+    connection: &mut Connection,
+    entry: &mut AuditEntry,
+    snapshots: &[ZnodeSnapshot],
+) -> rusqlite::Result<()> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    let (seq, previous) = last_entry(&transaction)?;
+    entry.seq = seq + 1;
+    let snapshots_hash = match snapshots {
+        [] => None,
+        snapshots => Some(insert_snapshots(&transaction, entry.seq, snapshots)?),
+    };
+    entry.hash = hex::encode(insert_entry(&transaction, entry, snapshots_hash, &previous)?);
+    transaction.commit()
+}
+
+/// A znode as it was right before an action deleted it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ZnodeSnapshot {
+    pub path: ZnodePath,
+    pub data: Vec<u8>,
+    pub acl: Vec<AclEntry>,
+    pub stat: Stat,
+}
+
+impl ZnodeSnapshot {
+    /// Larger znodes are not saved at all, because they could not be restored from a part of their data.
+    pub const MAX_DATA_BYTES: usize = 1024 * 1024;
+}
+
+fn insert_snapshots(
+    transaction: &Transaction<'_>,
+    seq: u64,
+    snapshots: &[ZnodeSnapshot],
+) -> rusqlite::Result<Hash> {
+    let sql = "INSERT INTO image (line, place, path, data, acl, stat) VALUES (?, ?, ?, ?, ?, ?)";
+    let mut statement = transaction.prepare_cached(sql)?;
+    let json_error = |error: serde_json::Error| rusqlite::Error::ToSqlConversionFailure(Box::new(error));
+    for (index, ZnodeSnapshot { path, data, acl, stat }) in snapshots.iter().enumerate() {
+        let acl = serde_json::to_string(acl).map_err(json_error)?;
+        let stat = serde_json::to_string(stat).map_err(json_error)?;
+        statement.execute(params![seq.cast_signed(), index as i64, path.as_str(), data, acl, stat])?;
+    }
+    snapshots_hash(transaction, seq)
+}
+
+/// The hash of the znodes that were saved with an entry.
+pub(super) fn snapshots_hash(connection: &Connection, seq: u64) -> rusqlite::Result<Hash> {
+    let sql = "SELECT place, path, data, acl, stat FROM image WHERE line = ? ORDER BY place";
+    let mut statement = connection.prepare_cached(sql)?;
+    let mut rows = statement.query([seq.cast_signed()])?;
+    let mut hash = Sha256::new();
+    hash.update(b"zooscope images 1\n");
+    while let Some(row) = rows.next()? {
+        for column in 0..5 {
+            hash_value(&mut hash, row.get_ref(column).unwrap_or(ValueRef::Null));
+        }
+    }
+    Ok(hash.finalize().into())
+}
+
+/// The znodes that an action deleted: those of its last attempt.
+pub(super) fn load_snapshots(
+    connection: &Connection,
+    audit_id: &str,
+) -> rusqlite::Result<Vec<ZnodeSnapshot>> {
+    let sql = "SELECT path, data, acl, stat FROM image WHERE line =
+               (SELECT max(image.line) FROM image JOIN log ON log.seq = image.line WHERE log.audit_id = ?)
+               ORDER BY place";
+    let mut statement = connection.prepare_cached(sql)?;
+    let snapshots = statement.query_map([audit_id], |row| {
+        let invalid = |column: usize, error: Box<dyn std::error::Error + Send + Sync>| {
+            rusqlite::Error::FromSqlConversionFailure(column, Type::Text, error)
+        };
+        let (path, acl, stat): (String, String, String) = (row.get(0)?, row.get(2)?, row.get(3)?);
+        Ok(ZnodeSnapshot {
+            path: ZnodePath::parse(&path).map_err(|error| invalid(0, Box::new(error)))?,
+            data: row.get(1)?,
+            acl: serde_json::from_str(&acl).map_err(|error| invalid(2, Box::new(error)))?,
+            stat: serde_json::from_str(&stat).map_err(|error| invalid(3, Box::new(error)))?,
+        })
+    })?;
+    snapshots.collect()
+}

@@ -1,0 +1,165 @@
+//! Verification of a log: recomputes the hash of each entry.
+//!
+//! The hashes alone don't show that entries are missing at the end. `audit.head`, the hash of the newest entry, reveals accidents and
+//! careless changes. Only hashes that are stored elsewhere reveal an attacker who can write to both files.
+
+use std::path::{Path, PathBuf};
+
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, OptionalExtension as _};
+
+use super::archive;
+use super::entry::{COLUMNS, Hash, ZERO_HASH, entry_hash};
+use super::store::{self, snapshots_hash};
+use crate::storage::open_read_only;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VerifiedLog {
+    pub entries: u64,
+    /// The number of the newest entry; 0 if there is none.
+    pub seq: u64,
+    /// The hash of the newest entry, in hexadecimal.
+    pub hash: String,
+    /// Whether the log was compared with a known entry. If not, entries could be missing at the end.
+    pub end_checked: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum VerifyError {
+    #[error("there is no audit log at `{0}`")]
+    NotFound(PathBuf),
+    #[error("the chain breaks at entry {seq}: {reason}")]
+    Corrupt { seq: u64, reason: String },
+}
+
+/// The number and hash of an entry that must be in the log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExpectedEntry {
+    seq: u64,
+    hash: Hash,
+}
+
+impl ExpectedEntry {
+    fn parse(text: &str, separator: char) -> Option<Self> {
+        let (seq, hash) = text.trim().split_once(separator)?;
+        let seq = seq.parse().ok().filter(|seq| *seq > 0)?;
+        Some(Self { seq, hash: hex::decode(hash).ok()?.try_into().ok()? })
+    }
+}
+
+impl std::str::FromStr for ExpectedEntry {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::parse(text, ':')
+            .ok_or("write the number of an entry, a colon, and its hash of 64 hexadecimal digits")
+    }
+}
+
+/// Verifies the log in a data folder, even while a server writes to it, or one of its archives.
+pub fn verify(
+    data_dir: &Path,
+    archive: Option<&Path>,
+    expected: &[ExpectedEntry],
+) -> Result<VerifiedLog, VerifyError> {
+    let path = archive.map_or_else(|| data_dir.join(store::FILE), Path::to_owned);
+    let mut expected = expected.to_vec();
+    if archive.is_none() {
+        // This is read first, because a running server appends entries in the meantime.
+        let head = std::fs::read_to_string(data_dir.join(store::HEAD_FILE)).unwrap_or_default();
+        expected.extend(ExpectedEntry::parse(&head, ' '));
+    }
+    if !path.is_file() {
+        return Err(VerifyError::NotFound(path));
+    }
+    let mut last = LastEntry { count: 0, seq: 0, hash: ZERO_HASH };
+    match check(&path, &mut last, &expected, archive.is_some()) {
+        Ok(()) => Ok(VerifiedLog {
+            entries: last.count,
+            seq: last.seq,
+            hash: hex::encode(last.hash),
+            end_checked: !expected.is_empty(),
+        }),
+        Err(Defect(reason)) => Err(VerifyError::Corrupt { seq: last.seq + 1, reason }),
+    }
+}
+
+/// The last entry that was found to be valid.
+struct LastEntry {
+    count: u64,
+    seq: u64,
+    hash: Hash,
+}
+
+/// What is wrong with the entry after the last valid one.
+struct Defect(String);
+
+impl From<rusqlite::Error> for Defect {
+    fn from(error: rusqlite::Error) -> Self {
+        Self(format!("the file is damaged ({error})"))
+    }
+}
+
+fn defect<T>(reason: impl Into<String>) -> Result<T, Defect> {
+    Err(Defect(reason.into()))
+}
+
+fn check(
+    path: &Path,
+    last: &mut LastEntry,
+    expected: &[ExpectedEntry],
+    is_archive: bool,
+) -> Result<(), Defect> {
+    let mut connection = open_read_only(path)?;
+    let transaction = connection.transaction()?;
+    let connection: &Connection = &transaction;
+    let anchor = "SELECT seq, hash FROM anchor ORDER BY seq DESC LIMIT 1";
+    let anchor =
+        connection.query_row(anchor, [], |row| Ok((row.get::<_, i64>(0)?, row.get(1)?))).optional()?;
+    if let Some((seq, hash)) = anchor {
+        (last.seq, last.hash) = (seq.cast_unsigned(), hash);
+        // The anchors of an archive are confirmed in the log.
+        if !is_archive && !archive::is_recorded(connection, last.seq, &last.hash)? {
+            return defect("no entry confirms that the entries before it were archived");
+        }
+    }
+    let expected: Vec<_> = expected.iter().filter(|expected| expected.seq > last.seq).collect();
+    let sql = format!("SELECT {}, prev_hash, hash FROM log ORDER BY seq", COLUMNS.join(", "));
+    let mut statement = connection.prepare(&sql)?;
+    let mut rows = statement.query([])?;
+    while let Some(row) = rows.next()? {
+        let seq = row.get::<_, i64>(0)?.cast_unsigned();
+        if seq != last.seq + 1 {
+            return defect(format!("it is missing; the next entry is {seq}"));
+        }
+        let values = (0..COLUMNS.len()).map(|column| row.get_ref(column)).collect::<Result<Vec<_>, _>>()?;
+        let (previous, hash): (Hash, Hash) = (row.get(COLUMNS.len())?, row.get(COLUMNS.len() + 1)?);
+        if previous != last.hash {
+            return defect("it does not contain the hash of the entry before it");
+        }
+        if entry_hash(&last.hash, values.iter().copied()) != hash {
+            return defect("it was changed after it was written");
+        }
+        // The hash of the saved znodes is the last column.
+        if let Some(ValueRef::Blob(snapshots)) = values.last()
+            && *snapshots != snapshots_hash(connection, seq)?
+        {
+            return defect("the znodes that were saved with it were changed");
+        }
+        if expected.iter().any(|expected| expected.seq == seq && expected.hash != hash) {
+            return defect("it does not have the expected hash");
+        }
+        *last = LastEntry { count: last.count + 1, seq, hash };
+    }
+    if let Some(missing) = expected.iter().find(|expected| expected.seq > last.seq) {
+        return defect(format!("it is missing; the log once had {} entries", missing.seq));
+    }
+    let orphans = "SELECT EXISTS (SELECT 1 FROM image WHERE line NOT IN (SELECT seq FROM log WHERE images IS NOT NULL))";
+    if connection.query_row(orphans, [], |row| row.get(0))? {
+        return defect("there are saved znodes that belong to no entry");
+    }
+    match connection.query_row("PRAGMA integrity_check(1)", [], |row| row.get::<_, String>(0))?.as_str() {
+        "ok" => Ok(()),
+        error => defect(format!("all entries are valid, but the file is damaged ({error})")),
+    }
+}

@@ -1,0 +1,299 @@
+//! Authenticates callers: from a request's headers and its peer address to a [`Principal`].
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::http::HeaderMap;
+use axum::http::header::{AUTHORIZATION, AsHeaderName, COOKIE};
+use ipnet::IpNet;
+use parking_lot::RwLock;
+use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
+use zooscope_protocol::auth::AuthMode;
+use zooscope_protocol::{Refusal, RefusalCode};
+
+use super::oidc::Provider;
+use super::password::{MAX_PASSWORD_BYTES, Verifier};
+use super::sessions::Sessions;
+use super::settings::{Auth, contains_address};
+use super::throttle::LoginThrottle;
+use super::{Principal, proxy};
+use crate::clock;
+use crate::secret::sha256;
+
+#[derive(Debug)]
+pub struct Authenticator {
+    pub mode: AuthMode,
+    /// Whether browsers reach the console by TLS, its own or a trusted proxy's.
+    pub uses_tls: bool,
+    pub sessions: Sessions,
+    /// For the mode `oidc`.
+    pub provider: Option<Provider>,
+    config: RwLock<LoadedConfig>,
+    trusted_proxies: Vec<IpNet>,
+    throttle: LoginThrottle,
+    /// For the mode `static`.
+    verifier: Option<Verifier>,
+}
+
+#[derive(Debug, Clone)]
+struct LoadedConfig {
+    auth: Arc<Auth>,
+    /// When this configuration was loaded.
+    loaded_at: Instant,
+    /// When the roles of users from a proxy or an OpenID provider last changed.
+    external_roles_changed_at: Instant,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("auth: {0}")]
+pub struct Error(String);
+
+impl Authenticator {
+    /// A stream of a user whom a proxy authenticated ends after this time, so that the proxy authenticates them again.
+    const PROXY_STREAM_LIFETIME: Duration = Duration::from_secs(900);
+
+    pub fn new(
+        auth: Auth,
+        uses_tls: bool,
+        trusted_proxies: Vec<IpNet>,
+        data_dir: &Path,
+    ) -> Result<Self, Error> {
+        let passwords = auth.users.values().map(|user| &user.password);
+        let verifier = (auth.mode == AuthMode::Static).then(|| Verifier::new(passwords));
+        let now = Instant::now();
+        Ok(Self {
+            mode: auth.mode,
+            uses_tls,
+            trusted_proxies,
+            sessions: Sessions::new(auth.idle, auth.absolute),
+            throttle: LoginThrottle::open(auth.users.keys(), data_dir),
+            verifier: verifier.transpose().map_err(Error)?,
+            provider: auth.oidc.clone().map(Provider::new).transpose().map_err(Error)?,
+            config: RwLock::new(LoadedConfig {
+                auth: Arc::new(auth),
+                loaded_at: now,
+                external_roles_changed_at: now,
+            }),
+        })
+    }
+
+    /// Applies the users, tokens and roles of a new configuration. Users whose entry changed must sign in again, and their streams end
+    /// within a second. Returns how many sessions ended. Fails if other settings changed, which need a restart.
+    pub fn reload(&self, auth: &Auth) -> Result<usize, &'static str> {
+        let before = self.auth();
+        if before.without_roles() != auth.without_roles() {
+            return Err("`auth` except its users, tokens and roles");
+        }
+        if let (Some(provider), Some(oidc)) = (&self.provider, &auth.oidc) {
+            provider.set_roles(oidc.roles.clone());
+        }
+        self.throttle.add_accounts(auth.users.keys());
+        let oidc_roles = |auth: &Auth| auth.oidc.as_ref().map(|oidc| oidc.roles.clone());
+        let proxy_roles = |auth: &Auth| auth.proxy.as_ref().map(|proxy| proxy.roles.clone());
+        let oidc_changed = oidc_roles(&before) != oidc_roles(auth);
+        {
+            let mut config = self.config.write();
+            config.auth = Arc::new(auth.clone());
+            config.loaded_at = Instant::now();
+            if oidc_changed || proxy_roles(&before) != proxy_roles(auth) {
+                config.external_roles_changed_at = config.loaded_at;
+            }
+        }
+        let has_changed = |principal: &Principal| match principal.mode {
+            AuthMode::Static => auth.users.get(&principal.name) != before.users.get(&principal.name),
+            // The groups of a user are only known during the login.
+            AuthMode::Oidc => oidc_changed,
+            _ => false,
+        };
+        Ok(self.sessions.end_where(has_changed))
+    }
+
+    /// Saves failed logins every second, so that a crash doesn't reset the limits.
+    pub async fn save_throttle_periodically(self: Arc<Self>, stop: CancellationToken) {
+        let mut seconds = tokio::time::interval(Duration::from_secs(1));
+        loop {
+            let is_stopped = stop.run_until_cancelled(seconds.tick()).await.is_none();
+            if self.throttle.has_unsaved() {
+                let own = self.clone();
+                tokio::task::spawn_blocking(move || own.throttle.save()).await.ok();
+            }
+            if is_stopped {
+                return;
+            }
+        }
+    }
+
+    fn auth(&self) -> Arc<Auth> {
+        self.config.read().auth.clone()
+    }
+
+    /// Starts a session for an authenticated user and returns its id. `None` if the configuration was reloaded in the meantime: the user's
+    /// role may be outdated, so they must sign in again.
+    pub fn start_session(&self, principal: Principal, agent: &str) -> Option<String> {
+        let role_checked_at = principal.role_checked_at;
+        let auth = self.auth();
+        let user = auth.users.get(&principal.name).filter(|_| principal.mode == AuthMode::Static);
+        let id = self.sessions.start(principal, agent, user.and_then(|user| user.idle));
+        // Compare after the session exists: a later reload ends it.
+        let loaded_at = self.config.read().loaded_at;
+        if loaded_at <= role_checked_at {
+            return Some(id);
+        }
+        self.sessions.end(&sha256(id.as_bytes()));
+        None
+    }
+
+    pub fn session_cookie_name(&self) -> &'static str {
+        if self.uses_tls { "__Host-zooscope" } else { "zooscope" }
+    }
+
+    pub fn is_trusted_proxy(&self, peer: IpAddr) -> bool {
+        contains_address(&self.trusted_proxies, peer)
+    }
+
+    /// The address of the client: the last one in `X-Forwarded-For` that is not a trusted proxy.
+    pub fn client_address(&self, headers: &HeaderMap, peer: IpAddr) -> IpAddr {
+        let mut address = peer.to_canonical();
+        let lines = headers.get_all("x-forwarded-for").iter().filter_map(|line| line.to_str().ok());
+        let hops: Vec<&str> = lines.flat_map(|line| line.split(',')).collect();
+        for hop in hops.into_iter().rev() {
+            match hop.trim().parse::<IpAddr>() {
+                Ok(hop) if self.is_trusted_proxy(address) => address = hop.to_canonical(),
+                _ => break,
+            }
+        }
+        address
+    }
+
+    /// Authenticates a request. `None` if it has no credentials.
+    pub fn authenticate(&self, headers: &HeaderMap, peer: IpAddr) -> Result<Option<Principal>, Refusal> {
+        let address = self.client_address(headers, peer);
+        let session = cookie_value(headers, self.session_cookie_name());
+        if self.mode != AuthMode::None && headers.contains_key(AUTHORIZATION) {
+            if session.is_some() {
+                let detail = "send either a token or a session cookie, not both";
+                return Err(Refusal::new(RefusalCode::NotSignedIn, detail));
+            }
+            return self.authenticate_token(headers, address).map(Some);
+        }
+        let role_checked_at = Instant::now();
+        let auth = self.auth();
+        Ok(match self.mode {
+            AuthMode::None => Some(Principal::loopback(address, auth.loopback_role)),
+            AuthMode::Static | AuthMode::Oidc => session.and_then(|id| self.sessions.find(id, address)),
+            AuthMode::Proxy => {
+                let principal =
+                    auth.proxy.as_ref().map(|config| proxy::authenticate(config, headers, peer, address));
+                principal.transpose()?.map(|principal| Principal { role_checked_at, ..principal })
+            }
+            AuthMode::Token => None,
+        })
+    }
+
+    fn authenticate_token(&self, headers: &HeaderMap, address: IpAddr) -> Result<Principal, Refusal> {
+        let text = single_header(headers, AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer "));
+        let role_checked_at = Instant::now();
+        let auth = self.auth();
+        let key = text.map(|text| sha256(text.as_bytes()));
+        let token = key.and_then(|key| auth.tokens.get(&key)).filter(|token| token.expires > clock::now());
+        let token = token
+            .ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "the token is unknown or has expired"))?;
+        let subject = format!("token:{}", token.name);
+        let principal = Principal::new(AuthMode::Token, subject, &token.name, token.role, address);
+        Ok(Principal { role_checked_at, token: key, ..principal })
+    }
+
+    /// Whether a principal from an earlier request is still authenticated.
+    pub fn is_valid(&self, principal: &Principal) -> bool {
+        match (principal.mode, &principal.session) {
+            (_, Some(key)) => self.sessions.is_valid(key),
+            (AuthMode::Proxy, None) => {
+                principal.role_checked_at.elapsed() < Self::PROXY_STREAM_LIFETIME
+                    && self.has_current_role(principal)
+            }
+            (_, None) => self.has_current_role(principal),
+        }
+    }
+
+    /// Whether the configuration still gives a user their role, signed in or not. Running bulk jobs of a user continue after they sign out, but
+    /// not after they lose the role.
+    pub fn has_current_role(&self, principal: &Principal) -> bool {
+        let config = self.config.read();
+        match principal.mode {
+            AuthMode::None => config.auth.loopback_role == principal.role,
+            AuthMode::Static => {
+                config.auth.users.get(&principal.name).is_some_and(|user| user.role == principal.role)
+            }
+            AuthMode::Token => {
+                let token = principal.token.and_then(|key| config.auth.tokens.get(&key));
+                token.is_some_and(|token| token.expires > clock::now() && token.role == principal.role)
+            }
+            AuthMode::Proxy | AuthMode::Oidc => config.external_roles_changed_at <= principal.role_checked_at,
+        }
+    }
+
+    /// Checks a password.
+    pub async fn sign_in(
+        &self,
+        name: &str,
+        password: Zeroizing<String>,
+        address: IpAddr,
+    ) -> Result<Principal, Refusal> {
+        let Some(verifier) = &self.verifier else {
+            let detail = format!("password login is disabled; `auth.mode` is {}", self.mode);
+            return Err(Refusal::new(RefusalCode::BadRequest, detail));
+        };
+        // The answer must not reveal whether the user exists.
+        let wrong = || Refusal::new(RefusalCode::BadLogin, "wrong name or password");
+        if name.is_empty() || name.len() > 128 || password.is_empty() || password.len() > MAX_PASSWORD_BYTES {
+            return Err(wrong());
+        }
+        self.throttle.check(name, address).map_err(|wait| {
+            let detail = format!("too many wrong passwords; try again in {} s", wait.as_secs() + 1);
+            Refusal::new(RefusalCode::TooMany, detail)
+        })?;
+        let role_checked_at = Instant::now();
+        let auth = self.auth();
+        let user = auth.users.get(name);
+        // Count the failure first, so that parallel attempts count, too.
+        self.throttle.record_failure(name, address);
+        let is_correct = verifier.verify(user.map(|user| &user.password), password).await.map_err(|_| {
+            self.throttle.undo_failure(name, address);
+            Refusal::new(RefusalCode::Busy, "too many users sign in at once; try again in a moment")
+        })?;
+        let user = user.filter(|_| is_correct).ok_or_else(wrong)?;
+        self.throttle.record_success(name, address);
+        Ok(Principal {
+            approver: user.approver,
+            authenticated_at: Some(Instant::now()),
+            role_checked_at,
+            ..Principal::new(AuthMode::Static, format!("local:{name}"), name, user.role, address)
+        })
+    }
+}
+
+/// The value of a cookie, unless it is missing or repeated.
+pub fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let lines = headers.get_all(COOKIE).iter().filter_map(|line| line.to_str().ok());
+    let pairs = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
+    let mut values = pairs.filter(|(key, _)| *key == name).map(|(_, value)| value);
+    match (values.next(), values.next()) {
+        (Some(value), None) if !value.is_empty() && value.len() <= 128 => Some(value),
+        _ => None,
+    }
+}
+
+/// The value of a header, unless it is missing, repeated or not ASCII.
+pub fn single_header(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+    let mut values = headers.get_all(name).iter();
+    match (values.next(), values.next()) {
+        (Some(value), None) => value.to_str().ok(),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,603 @@
+//! Checks the permissions of users. Every write to ZooKeeper needs a [`Permit`], which only [`Authorizer::authorize`] creates.
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, RwLock};
+use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::{Plan, PlanMessage, Refusal, RefusalCode, Step, ZnodePath};
+
+use super::Principal;
+use super::freeze::FreezeSwitch;
+use super::permission::{Permission, written_paths};
+use super::policy::{Policy, RateLimit, Requirements};
+use super::visibility::Visibility;
+
+#[derive(Debug)]
+pub struct Authorizer {
+    policy: RwLock<Arc<Policy>>,
+    /// How often the policy was replaced.
+    change_count: AtomicU64,
+    read_only: bool,
+    /// In these clusters, actions need a reason and a typed confirmation.
+    production_clusters: BTreeSet<String>,
+    /// Applies to each user in addition to the limits of the policy.
+    action_rate: RateLimit,
+    pub freeze: FreezeSwitch,
+    rate_limiter: RateLimiter,
+}
+
+/// What a user gives to satisfy the [`Requirements`] of an action.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Justification<'a> {
+    pub reason: &'a str,
+    pub ticket: Option<&'a str>,
+    /// Whether the user typed the confirmation that the plan asks for.
+    pub confirmed: bool,
+    /// Whether another person approved this very request.
+    pub approved: bool,
+}
+
+/// The right to write to ZooKeeper once. Only [`Authorizer::authorize`] creates one:
+///
+/// ```compile_fail,E0451
+/// use zooscope::auth::Permit;
+/// let forged = Permit { cluster: String::new(), paths: Default::default(), permissions: Default::default() };
+/// ```
+///
+/// ```compile_fail,E0277
+/// fn default<T: Default>() -> T { T::default() }
+/// let forged: zooscope::auth::Permit = default();
+/// ```
+///
+/// and it cannot be used twice:
+///
+/// ```compile_fail,E0382
+/// fn use_up(_: zooscope::auth::Permit) {}
+/// fn twice(permit: zooscope::auth::Permit) {
+///     use_up(permit);
+///     use_up(permit);
+/// }
+/// ```
+///
+/// ```compile_fail,E0599
+/// fn copy(permit: &zooscope::auth::Permit) -> zooscope::auth::Permit {
+///     permit.clone()
+/// }
+/// ```
+///
+/// Correct use compiles:
+///
+/// ```
+/// use zooscope::auth::Permit;
+/// fn use_up(_: Permit) {}
+/// fn once(permit: Permit) {
+///     use_up(permit);
+/// }
+/// ```
+#[derive(Debug)]
+#[must_use = "an unused permit has no effect"]
+pub struct Permit {
+    cluster: String,
+    paths: BTreeSet<ZnodePath>,
+    permissions: BTreeSet<Permission>,
+}
+
+impl Permit {
+    /// A permit for one transaction of a bulk job, which was authorized as a whole. `None` if the job's permit doesn't cover the paths.
+    pub fn subset(&self, cluster: &str, paths: &BTreeSet<ZnodePath>) -> Option<Self> {
+        self.covers(cluster, paths).then(|| Self {
+            cluster: self.cluster.clone(),
+            paths: paths.clone(),
+            permissions: self.permissions.clone(),
+        })
+    }
+
+    pub fn covers(&self, cluster: &str, paths: &BTreeSet<ZnodePath>) -> bool {
+        self.cluster == cluster
+            && paths.is_subset(&self.paths)
+            && !self.permissions.is_empty()
+            && self.permissions.iter().all(|permission| permission.writes())
+    }
+}
+
+impl Authorizer {
+    pub fn new(
+        policy: Policy,
+        read_only: bool,
+        production_clusters: BTreeSet<String>,
+        action_rate: RateLimit,
+        freeze: FreezeSwitch,
+    ) -> Self {
+        Self {
+            policy: RwLock::new(Arc::new(policy)),
+            change_count: AtomicU64::new(0),
+            read_only,
+            production_clusters,
+            action_rate,
+            freeze,
+            rate_limiter: RateLimiter::default(),
+        }
+    }
+
+    pub fn policy(&self) -> Arc<Policy> {
+        self.policy.read().clone()
+    }
+
+    /// Replaces the policy. Open streams follow within a second. Rate limits keep their counts.
+    pub fn replace_policy(&self, policy: Policy) {
+        *self.policy.write() = Arc::new(policy);
+        self.change_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn change_count(&self) -> u64 {
+        self.change_count.load(Ordering::Relaxed)
+    }
+
+    pub fn visibility(&self, principal: &Principal, cluster: &str) -> Visibility {
+        self.policy().visibility(principal.role, cluster)
+    }
+
+    /// Checks permissions at all of these paths, without counting an action. Returns the requirements that the user must satisfy.
+    pub fn check(
+        &self,
+        principal: &Principal,
+        permissions: &BTreeSet<Permission>,
+        paths: &BTreeSet<ZnodePath>,
+        cluster: &str,
+    ) -> Result<Requirements, Refusal> {
+        let policy = self.policy();
+        let visibility = policy.visibility(principal.role, cluster);
+        let mut requirements = Requirements::default();
+        for permission in permissions.iter().copied() {
+            self.check_actions_enabled(permission)?;
+            if permission == Permission::Approve && principal.can_approve() {
+                // Approvers need no role, but rules can deny it.
+                let denial =
+                    |path: &ZnodePath| policy.denial_reason(principal.role, permission, cluster, path);
+                paths.iter().find_map(denial).map_or(Ok(()), |reason| Err(forbidden(reason)))?;
+                continue;
+            }
+            if paths.is_empty() {
+                check_role(principal, permission)?;
+                continue;
+            }
+            for path in paths {
+                if permission.writes() && !visibility.can_see(path) {
+                    // Without the role, the answer must be the same for hidden and for missing paths.
+                    check_role(principal, permission)?;
+                    let role = principal.role;
+                    return Err(forbidden(format!("the role {role} cannot see all paths that this affects")));
+                }
+                let checked = policy.check(principal.role, permission, cluster, path);
+                requirements.merge(&checked.map_err(forbidden)?);
+            }
+            if permission.writes() {
+                requirements.rates.insert(self.action_rate.clone());
+                if self.production_clusters.contains(cluster) {
+                    requirements.reason = true;
+                    requirements.typed_confirmation = true;
+                }
+            }
+        }
+        Ok(requirements)
+    }
+
+    /// Refuses plans that need more than the permissions at their paths.
+    pub fn check_plan(&self, principal: &Principal, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
+        self.check_dead_letter_exposure(plan, cluster)?;
+        let permissions = Permission::for_action(&plan.action);
+        self.check_hands_off(principal, &permissions, written_paths(plan), cluster, &plan.warnings)
+    }
+
+    /// Refuses to change znodes of other systems, unless a rule of the policy allows the action by name.
+    pub fn check_hands_off<'a>(
+        &self,
+        principal: &Principal,
+        permissions: &BTreeSet<Permission>,
+        mut paths: impl Iterator<Item = &'a ZnodePath>,
+        cluster: &str,
+        warnings: &[PlanMessage],
+    ) -> Result<(), Refusal> {
+        let Some(warning) = warnings.iter().find(|warning| warning.code == Plan::HANDS_OFF_WARNING) else {
+            return Ok(());
+        };
+        let (policy, role) = (self.policy(), principal.role);
+        let denied = paths.find_map(|path| {
+            let mut permissions = permissions.iter();
+            let denied = permissions.find(|it| !policy.allows_by_name(role, **it, cluster, path))?;
+            Some((denied.name(), path))
+        });
+        let Some((name, path)) = denied else { return Ok(()) };
+        let detail =
+            format!("{} A `[[policy]]` for `{path}` can allow `{name}` by its name", warning.sentence);
+        Err(Refusal::new(RefusalCode::NotAllowed, detail))
+    }
+
+    /// Refuses to move an item to a dead letter directory in which more roles could see it. Rules for a queue cover its default directory,
+    /// but not one from `[[dead_letter]]`.
+    fn check_dead_letter_exposure(&self, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
+        let policy = self.policy();
+        let exposed = plan.steps.iter().find_map(|step| match step {
+            Step::CreateOrigin { path, of, .. } if policy.exposes_dead_letter(cluster, of, path) => {
+                path.parent()?.parent()
+            }
+            _ => None,
+        });
+        let Some(directory) = exposed else { return Ok(()) };
+        let detail = format!(
+            "data of this queue is hidden from some roles, and would be visible to them in `{directory}`; add a `[[policy]]` or `[[mask]]` \
+             for `{directory}/**` to the configuration first"
+        );
+        Err(Refusal::new(RefusalCode::NotAllowed, detail))
+    }
+
+    /// Checks whether a user has all permissions at some path of a cluster. Without them, the user gets no details about an action.
+    pub fn check_anywhere(
+        &self,
+        principal: &Principal,
+        permissions: &BTreeSet<Permission>,
+        cluster: &str,
+    ) -> Result<(), Refusal> {
+        let policy = self.policy();
+        let is_allowed =
+            |permission: &Permission| policy.allows_anywhere(principal.role, *permission, cluster);
+        if permissions.iter().all(is_allowed) {
+            return permissions.iter().try_for_each(|permission| self.check_actions_enabled(*permission));
+        }
+        self.check(principal, permissions, &BTreeSet::new(), cluster).map(drop)
+    }
+
+    /// Checks permissions and requirements, and counts the action for the rate limits.
+    pub fn authorize(
+        &self,
+        principal: &Principal,
+        permissions: &BTreeSet<Permission>,
+        paths: &BTreeSet<ZnodePath>,
+        cluster: &str,
+        justification: &Justification<'_>,
+    ) -> Result<Permit, Refusal> {
+        let requirements = self.check(principal, permissions, paths, cluster)?;
+        if requirements.reason && justification.reason.trim().is_empty() {
+            return Err(Refusal::new(RefusalCode::NoReason, "this action needs a `reason`"));
+        }
+        for pattern in &requirements.tickets {
+            if !justification.ticket.is_some_and(|ticket| glob_matches(pattern, ticket.trim())) {
+                let detail = format!("this action needs a `ticket` of the form {pattern}");
+                return Err(Refusal::new(RefusalCode::NoTicket, detail));
+            }
+        }
+        if requirements.typed_confirmation && !justification.confirmed {
+            let detail = "type the confirmation to execute this action; nothing was done";
+            return Err(Refusal::new(RefusalCode::NotConfirmed, detail));
+        }
+        if let Some(max_age) = requirements.step_up
+            && !principal.authenticated_within(max_age)
+        {
+            let detail = format!(
+                "this action needs a login within the last {} s; enter your password again (POST /api/v1/session/step-up) or sign in again",
+                max_age.as_secs()
+            );
+            return Err(Refusal::new(RefusalCode::StepUp, detail));
+        }
+        if requirements.approvals > 0 && !justification.approved {
+            let detail = "this action needs the approval of another person";
+            return Err(Refusal::new(RefusalCode::NeedsApproval, detail));
+        }
+        self.rate_limiter.count_action(&principal.subject, &requirements.rates)?;
+        Ok(Permit { cluster: cluster.to_owned(), paths: paths.clone(), permissions: permissions.clone() })
+    }
+
+    /// Returns a permit for the new path of a requeued item, if the same rules apply there.
+    pub fn transfer_permit(
+        &self,
+        principal: &Principal,
+        permit: &Permit,
+        paths: BTreeSet<ZnodePath>,
+    ) -> Result<Permit, Refusal> {
+        let Permit { cluster, paths: before, permissions } = permit;
+        let requirements = |paths| self.check(principal, permissions, paths, cluster);
+        if requirements(&paths)? != requirements(before)? {
+            let detail = "different rules apply to the item's current path; plan the action again";
+            return Err(forbidden(detail.to_owned()));
+        }
+        Ok(Permit { cluster: cluster.clone(), paths, permissions: permissions.clone() })
+    }
+
+    fn check_actions_enabled(&self, permission: Permission) -> Result<(), Refusal> {
+        if !permission.writes() && permission != Permission::DeclareRecipe {
+            return Ok(());
+        }
+        if self.read_only {
+            let detail = "read-only mode: actions are disabled";
+            return Err(Refusal::new(RefusalCode::ReadOnly, detail));
+        }
+        let Some(frozen) = self.freeze.frozen() else { return Ok(()) };
+        let detail = format!(
+            "{} froze all actions at {} ({}); an administrator can unfreeze them",
+            frozen.by, frozen.at, frozen.reason
+        );
+        Err(Refusal::new(RefusalCode::Frozen, detail))
+    }
+}
+
+fn check_role(principal: &Principal, permission: Permission) -> Result<(), Refusal> {
+    if principal.role >= permission.min_role() {
+        return Ok(());
+    }
+    Err(forbidden(permission.missing_role(principal.role)))
+}
+
+fn forbidden(detail: String) -> Refusal {
+    Refusal::new(RefusalCode::Forbidden, detail)
+}
+
+/// Counts actions per user and rule, so that new connections or sessions don't raise a limit.
+#[derive(Debug, Default)]
+struct RateLimiter {
+    actions: Mutex<HashMap<(String, RateLimit), VecDeque<Instant>>>,
+}
+
+impl RateLimiter {
+    const MAX_ENTRIES: usize = 20_000;
+    /// The longest period of a limit.
+    const MAX_AGE: Duration = Duration::from_secs(86_400);
+
+    /// Counts an action under all of these limits, or under none if one of them is reached.
+    fn count_action(&self, subject: &str, limits: &BTreeSet<RateLimit>) -> Result<(), Refusal> {
+        let now = Instant::now();
+        let key = |limit: &RateLimit| (subject.to_owned(), limit.clone());
+        let mut actions = self.actions.lock();
+        for limit in limits {
+            let Some(times) = actions.get_mut(&key(limit)) else { continue };
+            while times.front().is_some_and(|first| now.duration_since(*first) >= limit.period) {
+                times.pop_front();
+            }
+            if let Some(first) = times.front().filter(|_| times.len() >= limit.max_actions as usize) {
+                let wait = limit.period - now.duration_since(*first);
+                let (max_actions, period) = (limit.max_actions, limit.period.as_secs());
+                let detail = format!(
+                    "the limit is {max_actions} actions in {period} s; try again in {} s",
+                    wait.as_secs() + 1
+                );
+                return Err(Refusal::new(RefusalCode::TooMany, detail));
+            }
+        }
+        if actions.len() >= Self::MAX_ENTRIES {
+            let is_recent = |last: &Instant| now.duration_since(*last) < Self::MAX_AGE;
+            actions.retain(|_, times| times.back().is_some_and(is_recent));
+        }
+        if actions.len() >= Self::MAX_ENTRIES
+            && let Some((oldest, _)) = actions.iter().min_by_key(|(_, times)| times.back().copied())
+        {
+            let oldest = oldest.clone();
+            actions.remove(&oldest);
+        }
+        for limit in limits {
+            actions.entry(key(limit)).or_default().push_back(now);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
+
+    use zooscope_protocol::Role;
+
+    use super::*;
+
+    fn authorizer(toml: &str, read_only: bool) -> (tempfile::TempDir, Authorizer) {
+        let folder = tempfile::tempdir().unwrap();
+        let actions = RateLimit { max_actions: 10, period: Duration::from_secs(60), rule: "limits".into() };
+        let freeze = FreezeSwitch::open(folder.path()).unwrap();
+        let policy = crate::config::policy::tests::policy(toml);
+        let production = BTreeSet::from(["prod".to_owned()]);
+        (folder, Authorizer::new(policy, read_only, production, actions, freeze))
+    }
+
+    fn principal(role: Role) -> Principal {
+        let loopback = Principal::loopback(IpAddr::V4(Ipv4Addr::LOCALHOST), role);
+        Principal { authenticated_at: Some(Instant::now()), ..loopback }
+    }
+
+    fn paths(paths: &[&str]) -> BTreeSet<ZnodePath> {
+        paths.iter().map(|path| ZnodePath::parse(path).unwrap()).collect()
+    }
+
+    fn code(
+        authorizer: &Authorizer,
+        role: Role,
+        permission: Permission,
+        at: &[&str],
+        justification: &Justification<'_>,
+    ) -> Option<RefusalCode> {
+        let permissions = BTreeSet::from([permission]);
+        authorizer
+            .authorize(&principal(role), &permissions, &paths(at), "c", justification)
+            .err()
+            .map(|refusal| refusal.code)
+    }
+
+    const JUSTIFIED: Justification<'static> =
+        Justification { reason: "why", ticket: None, confirmed: true, approved: false };
+
+    #[test]
+    fn permissions_by_role_and_policy() {
+        type May = fn(Role, Permission) -> bool;
+        let policies: [(&str, May); 6] = [
+            ("", |role, permission| role >= permission.min_role()),
+            ("[[policy]]\npath = '/**'\ndeny = { admin = ['*'] }", |_, _| false),
+            ("[[policy]]\npath = '/x/**'\ndeny = { viewer = ['*'] }", |role, permission| {
+                role > Role::Viewer && role >= permission.min_role()
+            }),
+            ("[[policy]]\npath = '/x/**'\nallow = { operator = ['*'] }", |role, permission| {
+                if permission.writes() { role >= Role::Operator } else { role >= permission.min_role() }
+            }),
+            ("[[policy]]\npath = '/x/**'\nallow = { admin = ['release'] }", |role, permission| {
+                if permission.writes() {
+                    role == Role::Admin && permission == Permission::Release
+                } else {
+                    role >= permission.min_role()
+                }
+            }),
+            ("[[policy]]\npath = '/elsewhere/**'\ndeny = { admin = ['*'] }", |role, permission| {
+                role >= permission.min_role()
+            }),
+        ];
+        let mut cells = 0;
+        for (toml, expected) in policies {
+            for permission in Permission::all() {
+                for role in [Role::Viewer, Role::Operator, Role::Admin] {
+                    for at in ["/x/y", "/x/y/z"] {
+                        let (_folder, authorizer) = authorizer(toml, false);
+                        let refused = code(&authorizer, role, permission, &[at], &JUSTIFIED);
+                        let right = if expected(role, permission) {
+                            refused.is_none()
+                        } else {
+                            refused == Some(RefusalCode::Forbidden)
+                        };
+                        assert!(right, "{} by {role} at {at} under {toml:?}: {refused:?}", permission.name());
+                        cells += 1;
+                    }
+                }
+            }
+        }
+        assert_eq!(cells, 6 * Permission::all().count() * 3 * 2);
+    }
+
+    #[test]
+    fn every_path_is_checked() {
+        let (_folder, authorizer) =
+            authorizer("[[policy]]\npath = '/b/**'\ndeny = { admin = ['release'] }", false);
+        assert_eq!(code(&authorizer, Role::Admin, Permission::Release, &["/a"], &JUSTIFIED), None);
+        let refused = code(&authorizer, Role::Admin, Permission::Release, &["/a", "/b/c"], &JUSTIFIED);
+        assert_eq!(refused, Some(RefusalCode::Forbidden));
+    }
+
+    #[test]
+    fn writes_to_hidden_paths_are_forbidden() {
+        let (_folder, authorizer) =
+            authorizer("[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }", false);
+        for permission in Permission::all().filter(|permission| permission.writes()) {
+            let refused =
+                code(&authorizer, Role::Operator, permission, &["/open/x", "/hidden/x"], &JUSTIFIED);
+            assert_eq!(refused, Some(RefusalCode::Forbidden), "{}", permission.name());
+        }
+        assert_eq!(code(&authorizer, Role::Operator, Permission::Release, &["/open/x"], &JUSTIFIED), None);
+        assert_eq!(code(&authorizer, Role::Admin, Permission::Release, &["/hidden/x"], &JUSTIFIED), None);
+    }
+
+    #[test]
+    fn missing_requirements_are_refused() {
+        let toml = "[[policy]]\npath = '/t/**'\nrequire = { ticket = 'INC-*' }\n\
+                    [[policy]]\npath = '/s/**'\nrequire = { step_up = '10s' }\n\
+                    [[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n\
+                    [[policy]]\npath = '/y/**'\nrequire = { typed = true, reason = true }\n\
+                    [[policy]]\npath = '/slow/**'\nrate = '2/1h/user'";
+        let (_folder, authorizer) = authorizer(toml, false);
+        let ask = |at: &str, justification: &Justification<'_>| {
+            code(&authorizer, Role::Admin, Permission::Release, &[at], justification)
+        };
+        assert_eq!(ask("/t/x", &JUSTIFIED), Some(RefusalCode::NoTicket));
+        assert_eq!(
+            ask("/t/x", &Justification { ticket: Some("CHG-1"), ..JUSTIFIED }),
+            Some(RefusalCode::NoTicket)
+        );
+        assert_eq!(ask("/t/x", &Justification { ticket: Some("INC-1"), ..JUSTIFIED }), None);
+        assert_eq!(ask("/s/x", &JUSTIFIED), None);
+        let mut stale = principal(Role::Admin);
+        stale.authenticated_at = None;
+        let permissions = BTreeSet::from([Permission::Release]);
+        let refused =
+            authorizer.authorize(&stale, &permissions, &paths(&["/s/x"]), "c", &JUSTIFIED).unwrap_err();
+        assert_eq!(refused.code, RefusalCode::StepUp);
+        assert_eq!(ask("/two/x", &JUSTIFIED), Some(RefusalCode::NeedsApproval));
+        assert_eq!(ask("/two/x", &Justification { approved: true, ..JUSTIFIED }), None);
+        assert_eq!(
+            ask("/y/x", &Justification { confirmed: false, ..JUSTIFIED }),
+            Some(RefusalCode::NotConfirmed)
+        );
+        assert_eq!(ask("/y/x", &Justification { reason: "  ", ..JUSTIFIED }), Some(RefusalCode::NoReason));
+        assert_eq!([ask("/slow/x", &JUSTIFIED), ask("/slow/x", &JUSTIFIED)], [None, None]);
+        assert_eq!(ask("/slow/x", &JUSTIFIED), Some(RefusalCode::TooMany));
+    }
+
+    #[test]
+    fn production_requires_reason_and_confirmation() {
+        let (_folder, authorizer) = authorizer("", false);
+        let permissions = BTreeSet::from([Permission::Delete]);
+        let requirements =
+            authorizer.check(&principal(Role::Admin), &permissions, &paths(&["/a"]), "prod").unwrap();
+        assert!(requirements.reason && requirements.typed_confirmation);
+        let requirements =
+            authorizer.check(&principal(Role::Admin), &permissions, &paths(&["/a"]), "test").unwrap();
+        assert!(!requirements.reason && !requirements.typed_confirmation);
+    }
+
+    #[test]
+    fn writes_are_refused_if_read_only_or_frozen() {
+        let (_folder, read_only) = authorizer("", true);
+        let (_other, frozen) = authorizer("", false);
+        frozen.freeze.set(Some("ann".into()), "incident").unwrap();
+        for permission in Permission::all().filter(|permission| permission.writes()) {
+            assert_eq!(
+                code(&read_only, Role::Admin, permission, &["/a"], &JUSTIFIED),
+                Some(RefusalCode::ReadOnly)
+            );
+            assert_eq!(
+                code(&frozen, Role::Admin, permission, &["/a"], &JUSTIFIED),
+                Some(RefusalCode::Frozen)
+            );
+        }
+        assert_eq!(
+            code(&frozen, Role::Operator, Permission::Unfreeze, &[], &JUSTIFIED),
+            Some(RefusalCode::Forbidden)
+        );
+        assert_eq!(code(&frozen, Role::Admin, Permission::Unfreeze, &[], &JUSTIFIED), None);
+        frozen.freeze.set(None, "").unwrap();
+        assert_eq!(code(&frozen, Role::Admin, Permission::Delete, &["/a"], &JUSTIFIED), None);
+    }
+
+    #[test]
+    fn actions_are_rate_limited_per_person() {
+        let (_folder, authorizer) = authorizer("", false);
+        for _ in 0..10 {
+            assert_eq!(code(&authorizer, Role::Operator, Permission::Release, &["/a"], &JUSTIFIED), None);
+        }
+        assert_eq!(
+            code(&authorizer, Role::Operator, Permission::Release, &["/a"], &JUSTIFIED),
+            Some(RefusalCode::TooMany)
+        );
+    }
+
+    #[test]
+    fn permit_covers_only_its_paths() {
+        let (_folder, authorizer) = authorizer("", false);
+        let permissions = BTreeSet::from([Permission::Release]);
+        let permit = authorizer
+            .authorize(&principal(Role::Admin), &permissions, &paths(&["/a", "/b"]), "c", &JUSTIFIED)
+            .unwrap();
+        assert!(permit.covers("c", &paths(&["/a"])));
+        assert!(!permit.covers("c", &paths(&["/a", "/x"])));
+        assert!(!permit.covers("d", &paths(&["/a"])));
+    }
+
+    #[test]
+    fn rate_is_per_person_and_recovers() {
+        let limiter = RateLimiter::default();
+        let limits = BTreeSet::from([RateLimit {
+            max_actions: 2,
+            period: Duration::from_millis(100),
+            rule: "r".into(),
+        }]);
+        assert!(limiter.count_action("a", &limits).is_ok() && limiter.count_action("a", &limits).is_ok());
+        assert_eq!(limiter.count_action("a", &limits).unwrap_err().code, RefusalCode::TooMany);
+        assert!(limiter.count_action("b", &limits).is_ok());
+        std::thread::sleep(Duration::from_millis(120));
+        assert!(limiter.count_action("a", &limits).is_ok());
+    }
+}

@@ -1,0 +1,265 @@
+//! Permissions: who has them by default, and which an action needs at which paths.
+
+use std::collections::BTreeSet;
+
+use zooscope_protocol::action::{
+    Batch, Create, DeadLetter, GiveBack, Put, Requeue, Restore, SessionTarget, SetAcl, SetData,
+};
+use zooscope_protocol::{Action, Plan, Role, Step, ZnodePath};
+
+/// Something that a role may do at a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Permission {
+    /// See that a znode exists, and its locks and queues.
+    View,
+    ViewData,
+    Release,
+    Revoke,
+    Evict,
+    Cure,
+    Requeue,
+    GiveBack,
+    DeadLetter,
+    Replay,
+    Delete,
+    Put,
+    Restore,
+    Create,
+    SetData,
+    SetAcl,
+    /// No action needs it. The name stays valid in configurations.
+    Other,
+    DeclareRecipe,
+    TryRecipe,
+    Freeze,
+    Unfreeze,
+    Approve,
+    ReadAudit,
+    /// Stop the alerts of an incident for a while.
+    Mute,
+}
+
+struct Definition {
+    permission: Permission,
+    name: &'static str,
+    min_role: Role,
+    writes: bool,
+}
+
+const fn definition(permission: Permission, name: &'static str, min_role: Role, writes: bool) -> Definition {
+    Definition { permission, name, min_role, writes }
+}
+
+/// In the order of the variants: the name in the configuration, the lowest role that has the permission where no rule says otherwise,
+/// and whether it writes to ZooKeeper.
+const DEFINITIONS: [Definition; 24] = [
+    definition(Permission::View, "view", Role::Viewer, false),
+    definition(Permission::ViewData, "data", Role::Viewer, false),
+    definition(Permission::Release, "release", Role::Operator, true),
+    definition(Permission::Revoke, "revoke", Role::Operator, true),
+    definition(Permission::Evict, "evict", Role::Operator, true),
+    definition(Permission::Cure, "cure", Role::Operator, true),
+    definition(Permission::Requeue, "requeue", Role::Operator, true),
+    definition(Permission::GiveBack, "give_back", Role::Operator, true),
+    definition(Permission::DeadLetter, "dead_letter", Role::Operator, true),
+    definition(Permission::Replay, "replay", Role::Operator, true),
+    definition(Permission::Delete, "delete", Role::Admin, true),
+    definition(Permission::Put, "put", Role::Admin, true),
+    definition(Permission::Restore, "restore", Role::Admin, true),
+    definition(Permission::Create, "create", Role::Admin, true),
+    definition(Permission::SetData, "set_data", Role::Admin, true),
+    definition(Permission::SetAcl, "set_acl", Role::Admin, true),
+    definition(Permission::Other, "other", Role::Admin, true),
+    definition(Permission::DeclareRecipe, "declare_recipe", Role::Admin, false),
+    definition(Permission::TryRecipe, "try_recipe", Role::Operator, false),
+    definition(Permission::Freeze, "freeze", Role::Operator, false),
+    definition(Permission::Unfreeze, "thaw", Role::Admin, false),
+    definition(Permission::Approve, "approve", Role::Admin, false),
+    definition(Permission::ReadAudit, "read_audit", Role::Admin, false),
+    definition(Permission::Mute, "mute", Role::Operator, false),
+];
+
+impl Permission {
+    pub fn all() -> impl Iterator<Item = Self> {
+        DEFINITIONS.iter().map(|definition| definition.permission)
+    }
+
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::all().find(|permission| permission.name() == name)
+    }
+
+    /// The name in the configuration. For an action it is the action's `type`.
+    pub fn name(self) -> &'static str {
+        self.definition().name
+    }
+
+    /// The lowest role that has the permission where no rule says otherwise.
+    pub fn min_role(self) -> Role {
+        self.definition().min_role
+    }
+
+    /// Always the same text, so that it doesn't reveal whether a rule for a hidden path exists.
+    pub fn missing_role(self, role: Role) -> String {
+        format!("`{}` needs the role {}; yours is {role}", self.name(), self.min_role())
+    }
+
+    /// Whether it writes to ZooKeeper.
+    pub fn writes(self) -> bool {
+        self.definition().writes
+    }
+
+    fn definition(self) -> &'static Definition {
+        &DEFINITIONS[self as usize]
+    }
+
+    /// The permissions that an action needs.
+    pub fn for_action(action: &Action) -> BTreeSet<Self> {
+        BTreeSet::from([match action {
+            Action::Release(_) => Self::Release,
+            Action::Revoke(_) => Self::Revoke,
+            // Evicting a session releases its locks.
+            Action::Evict(_) => return BTreeSet::from([Self::Evict, Self::Release]),
+            Action::Cure(_) => Self::Cure,
+            Action::Requeue(_) => Self::Requeue,
+            Action::GiveBack(_) => Self::GiveBack,
+            Action::DeadLetter(_) => Self::DeadLetter,
+            Action::Replay(_) => Self::Replay,
+            Action::Delete(_) | Action::DeleteTree(_) => Self::Delete,
+            Action::Create(_) => Self::Create,
+            Action::SetData(_) => Self::SetData,
+            Action::SetAcl(_) => Self::SetAcl,
+            Action::Put(_) => Self::Put,
+            Action::Restore(_) => Self::Restore,
+            Action::Batch(batch) if batch.actions.is_empty() => Self::Other,
+            Action::Batch(batch) => return batch.actions.iter().flat_map(Self::for_action).collect(),
+        }])
+    }
+}
+
+/// The paths that an action names, with their parents.
+pub fn named_paths(action: &Action) -> BTreeSet<ZnodePath> {
+    with_parents(action_paths(action))
+}
+
+/// The paths that a plan reads, checks or writes, with their parents.
+pub fn affected_paths(plan: &Plan) -> BTreeSet<ZnodePath> {
+    let steps = plan.steps.iter().flat_map(step_paths);
+    let mut paths = with_parents(steps.chain(action_paths(&plan.action)));
+    paths.insert(plan.subject.clone());
+    if let Action::DeleteTree(target) = &plan.action {
+        paths.extend(target.path.parent());
+    }
+    paths
+}
+
+/// The znodes that a plan creates, changes or deletes.
+pub fn written_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
+    plan.steps.iter().filter_map(|step| match step {
+        Step::SetData { path, .. } | Step::SetAcl { path, .. } => Some(path),
+        step => step.deletes().or_else(|| step.creates()),
+    })
+}
+
+// Both functions name every field, so that a new one is not forgotten here.
+
+fn action_paths(action: &Action) -> Vec<&ZnodePath> {
+    match action {
+        Action::Release(target)
+        | Action::Revoke(target)
+        | Action::Cure(target)
+        | Action::Replay(target)
+        | Action::Delete(target)
+        | Action::DeleteTree(target)
+        | Action::SetData(SetData { target, data: _ })
+        | Action::SetAcl(SetAcl { target, acl_version: _, acl: _ })
+        | Action::Requeue(Requeue { target, to: _, priority: _, not_before: _ })
+        | Action::GiveBack(GiveBack { target, to: _, force: _ }) => vec![&target.path],
+        Action::DeadLetter(DeadLetter { target, to }) => [&target.path].into_iter().chain(to).collect(),
+        Action::Put(Put { queue, data: _, priority: _, not_before: _, id: _ }) => vec![queue],
+        Action::Create(Create { path, data: _, mode: _ }) => vec![path],
+        Action::Evict(SessionTarget { session: _ }) | Action::Restore(Restore { audit_id: _ }) => Vec::new(),
+        Action::Batch(Batch { actions }) => actions.iter().flat_map(action_paths).collect(),
+    }
+}
+
+fn step_paths(step: &Step) -> Vec<&ZnodePath> {
+    match step {
+        Step::Pin { path, czxid: _ }
+        | Step::Touch { path, version: _ }
+        | Step::Delete { path, version: _ }
+        | Step::RequestRelease { path, version: _ }
+        | Step::TryLock { path }
+        | Step::Check { path, version: _ }
+        | Step::SetData { path, version: _, sha256: _, size: _ }
+        | Step::SetAcl { path, acl_version: _, acl: _ }
+        | Step::Recreate { path, sha256: _, size: _ } => vec![path],
+        Step::Move { from, prefix: path }
+        | Step::Rename { from, path }
+        | Step::CreateDirectory { path, acl_of: from }
+        | Step::Create { prefix: path, data: _, acl_of: from, mode: _ } => vec![from, path],
+        Step::CreateOrigin { path, of, queue, prefix } => vec![path, of, queue, prefix],
+    }
+}
+
+/// Adds the parent of each path, because creating or deleting a znode changes its parent. This does not apply to a directory that is named
+/// together with znodes in it, because only these are created or deleted.
+fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<ZnodePath> {
+    let mut paths: BTreeSet<ZnodePath> = paths.into_iter().cloned().collect();
+    let mut containers = BTreeSet::new();
+    for path in &paths {
+        let mut above = path.parent();
+        // Above a known container, all are known.
+        while let Some(container) = above.filter(|path| containers.insert(path.clone())) {
+            above = container.parent();
+        }
+    }
+    let parents: Vec<_> =
+        paths.iter().filter(|path| !containers.contains(path)).filter_map(ZnodePath::parent).collect();
+    paths.extend(parents);
+    paths
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::{SessionId, Target, Zxid};
+
+    use super::*;
+
+    fn path(path: &str) -> ZnodePath {
+        ZnodePath::parse(path).unwrap()
+    }
+
+    fn target(at: &str) -> Target {
+        Target { path: path(at), czxid: Zxid(1), version: 0, session: None }
+    }
+
+    #[test]
+    fn permissions_are_defined_once() {
+        for permission in Permission::all() {
+            assert_eq!(permission.definition().permission, permission);
+            assert_eq!(Permission::from_name(permission.name()), Some(permission));
+        }
+        assert!(Permission::all().filter(|each| each.writes()).all(|each| each.min_role() > Role::Viewer));
+    }
+
+    #[test]
+    fn action_needs_permission_of_its_type() {
+        let release = Action::Release(target("/a/b"));
+        assert_eq!(Permission::for_action(&release), BTreeSet::from([Permission::Release]));
+        let evict = Action::Evict(SessionTarget { session: SessionId(1) });
+        let both = BTreeSet::from([Permission::Evict, Permission::Release]);
+        assert_eq!(Permission::for_action(&evict), both);
+        let batch = |actions| Action::Batch(Batch { actions });
+        let delete = Action::Delete(target("/a/c"));
+        let expected = BTreeSet::from([Permission::Delete, Permission::Release]);
+        assert_eq!(Permission::for_action(&batch(vec![release, delete])), expected);
+        assert_eq!(Permission::for_action(&batch(Vec::new())), BTreeSet::from([Permission::Other]));
+    }
+
+    #[test]
+    fn named_paths_include_targets_and_their_parents() {
+        let letter = DeadLetter { target: target("/q/item"), to: Some(path("/letters/q")) };
+        let expected = ["/q/item", "/q", "/letters/q", "/letters"].map(path);
+        assert_eq!(named_paths(&Action::DeadLetter(letter)), BTreeSet::from(expected));
+    }
+}

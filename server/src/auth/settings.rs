@@ -1,0 +1,140 @@
+//! The settings of `[auth]`, which `config` reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv6Addr};
+use std::time::Duration;
+
+use ipnet::IpNet;
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::auth::{AuthMode, Role};
+
+use super::password::Phc;
+use crate::secret::Secret;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Auth {
+    pub mode: AuthMode,
+    /// The role of everybody in the mode `none`.
+    pub loopback_role: Role,
+    /// Local users by name.
+    pub users: BTreeMap<String, User>,
+    /// API tokens by their SHA-256.
+    pub tokens: BTreeMap<[u8; 32], Token>,
+    pub proxy: Option<Proxy>,
+    pub oidc: Option<Oidc>,
+    /// Sessions without a request for this long end, unless the user has another limit.
+    pub idle: Duration,
+    /// How long sessions last in any case.
+    pub absolute: Duration,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct User {
+    pub password: Phc,
+    pub role: Role,
+    /// Whether the user can approve requests of others. Administrators always can.
+    pub approver: bool,
+    pub idle: Option<Duration>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Token {
+    pub name: String,
+    pub role: Role,
+    pub expires: Timestamp,
+}
+
+/// A reverse proxy that authenticates users.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Proxy {
+    /// The networks of the proxy.
+    pub from: Vec<IpNet>,
+    /// Headers are in lower case.
+    pub user_header: String,
+    /// The header with the groups, separated by commas.
+    pub groups_header: Option<String>,
+    pub secret_header: String,
+    pub secret: Secret,
+    pub roles: Roles,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Oidc {
+    pub issuer: String,
+    pub client_id: String,
+    /// `None` for a public client.
+    pub client_secret: Option<Secret>,
+    /// The address of this console's `/oidc/callback`.
+    pub redirect_url: String,
+    pub groups_claim: String,
+    /// In addition to `openid`.
+    pub scopes: Vec<String>,
+    pub roles: Roles,
+}
+
+impl Auth {
+    /// The part that cannot be reloaded.
+    pub fn without_roles(&self) -> Self {
+        let mut fixed = Self { users: BTreeMap::new(), tokens: BTreeMap::new(), ..self.clone() };
+        let proxy = fixed.proxy.iter_mut().map(|proxy| &mut proxy.roles);
+        let roles = proxy.chain(fixed.oidc.iter_mut().map(|oidc| &mut oidc.roles));
+        roles.for_each(|roles| *roles = Roles::default());
+        fixed
+    }
+}
+
+/// Which groups and users have which role. Users have the prefix `user:`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Roles {
+    pub by_role: BTreeMap<Role, BTreeSet<String>>,
+    pub approvers: BTreeSet<String>,
+}
+
+impl Roles {
+    /// The highest role of a user, and whether the user is an approver. `None` if the user has no role.
+    pub fn highest_role(&self, user: &str, groups: &BTreeSet<String>) -> Option<(Role, bool)> {
+        let user = format!("user:{user}");
+        // A group must not impersonate a user by its name.
+        let is_group = |group: &&String| !group.starts_with("user:");
+        let matches = |names: &BTreeSet<String>| {
+            names.contains(&user) || groups.iter().filter(is_group).any(|group| names.contains(group))
+        };
+        let role = self.by_role.iter().rev().find(|(_, names)| matches(names)).map(|(role, _)| *role)?;
+        Some((role, matches(&self.approvers)))
+    }
+}
+
+/// Whether one of the networks contains an address. IPv4 addresses can be mapped to IPv6.
+pub fn contains_address(networks: &[IpNet], address: IpAddr) -> bool {
+    let address = address.to_canonical();
+    networks.iter().any(|network| network.contains(&address))
+}
+
+/// The address of an IPv4 client or the /64 of an IPv6 client, which can choose any address in it.
+pub fn client_network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.into(),
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn highest_matching_role_wins() {
+        let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>();
+        let roles = Roles {
+            by_role: BTreeMap::from([
+                (Role::Viewer, names(&["all"])),
+                (Role::Admin, names(&["zk", "user:ann"])),
+            ]),
+            approvers: names(&["zk"]),
+        };
+        assert_eq!(roles.highest_role("bob", &names(&["all", "zk"])), Some((Role::Admin, true)));
+        assert_eq!(roles.highest_role("bob", &names(&["all"])), Some((Role::Viewer, false)));
+        assert_eq!(roles.highest_role("ann", &names(&[])), Some((Role::Admin, false)));
+        assert_eq!(roles.highest_role("bob", &names(&["ALL", "user:ann2", "zk ", "user:ann"])), None);
+    }
+}

@@ -1,0 +1,74 @@
+//! Reads `[[alert]]` and `[[metric]]`.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use axum::http::Uri;
+use serde::Deserialize;
+use zooscope_protocol::{PathPattern, Role, Severity};
+
+use super::{Error, invalid, parse_pattern};
+use crate::alerts::{Format, Receiver};
+use crate::secret::Secret;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct AlertTable {
+    url: Option<String>,
+    url_file: Option<PathBuf>,
+    #[serde(default)]
+    format: Format,
+    #[serde(default)]
+    codes: BTreeSet<String>,
+    min_severity: Option<Severity>,
+    path: Option<String>,
+    role: Option<Role>,
+    secret_file: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct MetricTable {
+    path: String,
+}
+
+pub(super) fn parse_alerts(tables: Vec<AlertTable>) -> Result<Vec<Receiver>, Error> {
+    tables.into_iter().map(parse_alert).collect()
+}
+
+fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
+    let read = |key: &str, path: PathBuf| Secret::from_file(&path).map_err(|why| Error::value(key, why));
+    let url = match (table.url, table.url_file) {
+        (Some(url), None) => Secret::new(url),
+        (None, Some(path)) => read("alert.url_file", path)?,
+        _ => return invalid("alert.url", "write either `url` or `url_file`"),
+    };
+    // The error must not contain the URL, because it may be secret.
+    let uri = url.expose().parse::<Uri>().unwrap_or_default();
+    let host = uri.host().filter(|_| matches!(uri.scheme_str(), Some("http" | "https")));
+    let Some(host) = host.map(str::to_owned) else {
+        return invalid("alert.url", "must be an http:// or https:// address");
+    };
+    let is_code =
+        |code: &&String| !code.is_empty() && code.chars().all(|c| c.is_ascii_lowercase() || c == '_');
+    if let Some(code) = table.codes.iter().find(|code| !is_code(code)) {
+        return invalid(
+            "alert.codes",
+            format!("`{code}` is not the code of a finding, such as waiting_long"),
+        );
+    }
+    Ok(Receiver {
+        url,
+        host,
+        format: table.format,
+        codes: table.codes,
+        min_severity: table.min_severity.unwrap_or(Severity::Warn),
+        path: table.path.map(|path| parse_pattern("alert.path", &path)).transpose()?,
+        role: table.role.unwrap_or(Role::Viewer),
+        signing_secret: table.secret_file.map(|path| read("alert.secret_file", path)).transpose()?,
+    })
+}
+
+pub(super) fn parse_metric_paths(tables: &[MetricTable]) -> Result<Vec<PathPattern>, Error> {
+    tables.iter().map(|table| parse_pattern("metric.path", &table.path)).collect()
+}

@@ -1,0 +1,139 @@
+//! Reads where the console listens: `listen`, `allowed_hosts`, `trusted_proxies` and `[tls]`.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use serde::Deserialize;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use zooscope_protocol::auth::AuthMode;
+
+use super::auth::parse_networks;
+use super::{Error, invalid};
+use crate::auth::settings::Auth;
+use crate::secret::read_private_file;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Listen {
+    /// With port 0, the operating system chooses one.
+    pub address: SocketAddr,
+    /// Host names that requests can use, in addition to those of loopback.
+    pub allowed_hosts: Vec<String>,
+    /// Reverse proxies that terminate TLS and whose `X-Forwarded-For` is trusted.
+    pub trusted_proxies: Vec<IpNet>,
+    pub certificate: Option<Certificate>,
+}
+
+/// The PEM files of the console's own certificate.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Certificate {
+    /// Contains the whole chain.
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+}
+
+impl Certificate {
+    pub fn read(&self) -> Result<Arc<ServerConfig>, Error> {
+        let file_error = |key: &str, path: &Path, why: &str| {
+            Error::value(format!("tls.{key}"), format!("`{}`: {why}", path.display()))
+        };
+        let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_file_iter(&self.certificate)
+            .and_then(Iterator::collect)
+            .map_err(|error| file_error("certificate", &self.certificate, &error.to_string()))?;
+        if chain.is_empty() {
+            return Err(file_error("certificate", &self.certificate, "the file contains no certificate"));
+        }
+        let text = read_private_file(&self.key).map_err(|why| Error::value("tls.key", why))?;
+        let key = PrivateKeyDer::from_pem_slice(text.as_bytes())
+            .map_err(|_| file_error("key", &self.key, "the file contains no private key"))?;
+        let mut config = ServerConfig::builder()
+            .with_no_client_auth()
+            .with_single_cert(chain, key)
+            .map_err(|error| file_error("key", &self.key, &error.to_string()))?;
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        Ok(Arc::new(config))
+    }
+}
+
+impl Listen {
+    pub fn is_reachable_remotely(&self) -> bool {
+        !self.address.ip().to_canonical().is_loopback()
+    }
+
+    /// Whether the console terminates TLS itself.
+    pub fn has_certificate(&self) -> bool {
+        self.certificate.is_some()
+    }
+
+    /// Whether browsers use HTTPS, which the console or a trusted proxy terminates.
+    pub fn uses_https(&self) -> bool {
+        self.has_certificate() || !self.trusted_proxies.is_empty()
+    }
+
+    pub(super) fn parse(
+        address: Option<&str>,
+        allowed_hosts: Vec<String>,
+        trusted_proxies: &[String],
+        certificate: Option<Certificate>,
+        auth: &Auth,
+    ) -> Result<Self, Error> {
+        let address = match address {
+            None => SocketAddr::from((Ipv4Addr::LOCALHOST, 9180)),
+            Some(text) => text.parse::<SocketAddr>().map_err(|_| {
+                Error::value(
+                    "listen",
+                    format!("`{text}` is not valid; write IP:PORT, such as 127.0.0.1:9180"),
+                )
+            })?,
+        };
+        let is_invalid = |host: &&String| host.is_empty() || host.contains(['/', ':', ' ']);
+        if let Some(host) = allowed_hosts.iter().find(is_invalid) {
+            return invalid("allowed_hosts", format!("`{host}` is not a host name"));
+        }
+        let trusted_proxies = parse_networks("trusted_proxies", trusted_proxies)?;
+        let listen = Self { address, allowed_hosts, trusted_proxies, certificate };
+        listen.check(auth)?;
+        if let Some(certificate) = &listen.certificate {
+            certificate.read()?;
+        }
+        Ok(listen)
+    }
+
+    fn check(&self, auth: &Auth) -> Result<(), Error> {
+        let address = self.address;
+        if self.is_reachable_remotely() && auth.mode == AuthMode::None {
+            let why = format!(
+                "other machines can reach `{address}`, but nobody has to sign in; set `auth.mode`, or listen on 127.0.0.1 or [::1] and \
+                 use a tunnel such as ssh -L 9180:127.0.0.1:9180"
+            );
+            return invalid("listen", why);
+        }
+        if self.is_reachable_remotely() && !self.uses_https() {
+            let why = format!(
+                "other machines can reach `{address}`, but the connections are not encrypted; configure a certificate in `[tls]`, or a \
+                 proxy that has one in `trusted_proxies`"
+            );
+            return invalid("listen", why);
+        }
+        if auth.mode == AuthMode::None && !self.trusted_proxies.is_empty() {
+            let why = "through a proxy, everybody can reach the console, but nobody has to sign in; set `auth.mode`";
+            return invalid("trusted_proxies", why);
+        }
+        if let Some(proxy) = &auth.proxy {
+            let is_trusted =
+                |network: &IpNet| self.trusted_proxies.iter().any(|trusted| trusted.contains(network));
+            if !proxy.from.iter().all(is_trusted) {
+                return invalid("trusted_proxies", "must include the networks of `auth.proxy.from`");
+            }
+        }
+        if self.is_reachable_remotely() && self.allowed_hosts.is_empty() {
+            let why = "set the host name that browsers use for this console, such as console.example.com";
+            return invalid("allowed_hosts", why);
+        }
+        Ok(())
+    }
+}

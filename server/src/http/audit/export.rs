@@ -1,0 +1,204 @@
+//! The audit log as a file: CSV for spreadsheets, JSON and JSON lines.
+
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use serde::Deserialize;
+use zooscope_protocol::api::AuditEntry;
+
+use super::{AuditQuery, bad_request, own_subject, parse_filter, read_error, redact};
+use crate::app::App;
+use crate::audit::{AuditError, AuditLog, Filter};
+use crate::auth::Principal;
+use crate::clock;
+use crate::http::Problem;
+use crate::http::download::file_headers;
+use crate::http::extractors::Query;
+use crate::telemetry::error_chain;
+
+const ENTRIES_PER_CHUNK: usize = 500;
+
+const COLUMNS: [&str; 21] = [
+    "seq", "at", "audit_id", "phase", "cluster", "who", "subject", "role", "address", "kind", "path",
+    "reason", "ticket", "czxid", "version", "session", "outcome", "detail", "created", "plan", "hash",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Format {
+    Csv,
+    Json,
+    Ndjson,
+}
+
+impl Format {
+    /// The media type and the extension of the file.
+    fn file_type(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Csv => ("text/csv; charset=utf-8; header=present", "csv"),
+            Self::Json => ("application/json", "json"),
+            Self::Ndjson => ("application/x-ndjson", "ndjson"),
+        }
+    }
+
+    fn header(self) -> Vec<u8> {
+        match self {
+            Self::Csv => csv(std::iter::once(COLUMNS.map(str::to_owned))),
+            Self::Json => b"[".to_vec(),
+            Self::Ndjson => Vec::new(),
+        }
+    }
+
+    fn format_entries(self, entries: &[AuditEntry], first: bool) -> Vec<u8> {
+        if self == Self::Csv {
+            return csv(entries.iter().map(cells));
+        }
+        let mut bytes = Vec::new();
+        for (place, entry) in entries.iter().enumerate() {
+            if self == Self::Json {
+                bytes.extend(if first && place == 0 { b"\n".as_slice() } else { b",\n" });
+            }
+            // Writing an entry as JSON cannot fail.
+            bytes.extend(serde_json::to_vec(entry).unwrap_or_default());
+            if self == Self::Ndjson {
+                bytes.push(b'\n');
+            }
+        }
+        bytes
+    }
+}
+
+/// Exports all matching entries. If the log cannot be read to its end, the response breaks off, so a complete file has all entries.
+pub(in crate::http) async fn export(
+    State(app): State<App>,
+    principal: Principal,
+    Query(query): Query<AuditQuery>,
+) -> Result<Response, Problem> {
+    if query.after.is_some() || query.limit.is_some() {
+        return Err(bad_request("an export contains all matching entries; leave out `after` and `limit`"));
+    }
+    let format = query.format.ok_or_else(|| bad_request("`format` must be csv, json or ndjson"))?;
+    let audit = app.audit.clone();
+    let filter = parse_filter(own_subject(&app, &principal), query)?;
+    let chunks = chunks(audit, filter, format, move |entry| redact(&app, &principal, entry));
+    // Read the first chunk before the response starts, to report an unreadable log as an error.
+    let mut chunks = Box::pin(chunks);
+    let first = chunks.try_next().await.map_err(|error| read_error(&error))?;
+    let rest = chunks.inspect_err(|error| {
+        tracing::error!(error = %error_chain(error), "an export of the audit log was interrupted");
+    });
+    let body = Body::from_stream(stream::iter(first.map(Ok)).chain(rest));
+    let time: String = clock::now().to_string().chars().filter(char::is_ascii_alphanumeric).collect();
+    let (media_type, extension) = format.file_type();
+    let headers = file_headers(media_type, &format!("zooscope-audit-{time}.{extension}"));
+    Ok((headers, body).into_response())
+}
+
+/// The file in chunks. Each is read from the log after the one before was sent.
+fn chunks(
+    audit: AuditLog,
+    filter: Filter,
+    format: Format,
+    redact: impl Fn(&mut AuditEntry) + Clone + Send,
+) -> impl Stream<Item = Result<Vec<u8>, AuditError>> + Send {
+    let start = Some((filter, true));
+    stream::try_unfold(start, move |state| {
+        let (audit, redact) = (audit.clone(), redact.clone());
+        async move {
+            let Some((filter, first)) = state else { return Ok(None) };
+            let mut page = audit.page(filter.clone(), ENTRIES_PER_CHUNK).await?;
+            page.items.iter_mut().for_each(redact);
+            let mut bytes = if first { format.header() } else { Vec::new() };
+            bytes.extend(format.format_entries(&page.items, first));
+            if page.next.is_none() && format == Format::Json {
+                bytes.extend(b"\n]\n");
+            }
+            let rest = page.next.map(|next| (Filter { after: Some(next), ..filter }, false));
+            Ok(Some((bytes, rest)))
+        }
+    })
+}
+
+fn cells(entry: &AuditEntry) -> [String; 21] {
+    let text = |text: &Option<String>| text.clone().unwrap_or_default();
+    let shown = |value: Option<String>| value.unwrap_or_default();
+    [
+        entry.seq.to_string(),
+        entry.at.to_string(),
+        entry.audit_id.clone(),
+        entry.phase.name().to_owned(),
+        entry.cluster.clone(),
+        entry.who.clone(),
+        entry.subject.clone(),
+        shown(entry.role.map(|role| role.to_string())),
+        shown(entry.address.map(|address| address.to_string())),
+        entry.kind.clone(),
+        text(&entry.path),
+        text(&entry.reason),
+        text(&entry.ticket),
+        shown(entry.identity.map(|identity| identity.czxid.to_string())),
+        shown(entry.identity.map(|identity| identity.version.to_string())),
+        shown(entry.identity.and_then(|identity| identity.session).map(|session| session.to_string())),
+        text(&entry.outcome),
+        text(&entry.detail),
+        text(&entry.created),
+        shown(entry.plan.as_ref().map(ToString::to_string)),
+        entry.hash.clone(),
+    ]
+}
+
+/// Records as in RFC 4180, without formulas.
+fn csv<const N: usize>(records: impl Iterator<Item = [String; N]>) -> Vec<u8> {
+    let line = |record: [String; N]| {
+        let cells = record.map(|cell| format!("\"{}\"", escape_formula(cell).replace('"', "\"\"")));
+        cells.join(",") + "\r\n"
+    };
+    records.map(line).collect::<String>().into_bytes()
+}
+
+/// Marks a cell as text with an apostrophe if a spreadsheet could take it for a formula. Existing apostrophes are doubled, so that cells
+/// can be read back.
+fn escape_formula(mut cell: String) -> String {
+    const BEGINNINGS: [char; 12] = ['=', '+', '-', '@', '\t', '\r', '\n', '\'', '＝', '＋', '－', '＠'];
+    if cell.starts_with(BEGINNINGS) {
+        cell.insert(0, '\'');
+    }
+    cell
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn read_back(bytes: &[u8]) -> Vec<Vec<String>> {
+        let mut reader = csv::ReaderBuilder::new().has_headers(false).from_reader(bytes);
+        let records = reader.records().map(|record| record.unwrap());
+        records.map(|record| record.iter().map(str::to_owned).collect()).collect()
+    }
+
+    proptest! {
+        #[test]
+        fn csv_round_trips_without_formulas(
+            rows in prop::collection::vec(prop::array::uniform3("[=+@\t\r\n'\",;|a-c＝-]{0,4}\\PC{0,3}[\r\n\"=\\x00]{0,2}"), 0..5)
+        ) {
+            let bytes = csv(rows.iter().cloned());
+            let table = read_back(&bytes);
+            prop_assert_eq!(table.len(), rows.len());
+            for (read, row) in table.iter().zip(&rows) {
+                for (cell, original) in read.iter().zip(row) {
+                    prop_assert!(!cell.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝']), "{:?}", cell);
+                    prop_assert_eq!(cell.strip_prefix('\'').unwrap_or(cell), original);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn formula_is_escaped() {
+        let bytes = csv(std::iter::once(["=1+1".to_owned(), "a\r\n\"b\"".to_owned(), "-1".to_owned()]));
+        assert_eq!(String::from_utf8(bytes).unwrap(), "\"'=1+1\",\"a\r\n\"\"b\"\"\",\"'-1\"\r\n");
+    }
+}

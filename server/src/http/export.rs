@@ -1,0 +1,253 @@
+//! Exports of subtrees as gzip-compressed JSON lines, in the format `zooscope.tree.1`.
+//!
+//! The znodes come from one revision of the mirror. Only long data and ACLs are read from ZooKeeper.
+
+use std::io::Write as _;
+use std::sync::Arc;
+
+use axum::BoxError;
+use axum::body::Body;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse, Response};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use futures::{Stream, TryStreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use zooscope_protocol::{
+    AclEntry, Bytes, ClusterStatus, RefusalCode, RevisionId, SessionId, Timestamp, ZnodePath,
+};
+
+use super::Problem;
+use super::download::file_headers;
+use super::extractors::{Query, VisibleCluster, parse_path};
+use super::tree::no_node;
+use crate::app::ClusterContext;
+use crate::auth::visibility::VisibleRevision;
+use crate::clock;
+use crate::quota::Permit;
+use crate::telemetry::error_chain;
+use crate::zookeeper::Error;
+
+const FORMAT: &str = "zooscope.tree.1";
+/// By default, larger exports have no ACLs, because each needs a request.
+const MAX_DEFAULT_ACLS: u64 = 10_000;
+/// Each keeps an old revision in memory.
+const MAX_EXPORTS: usize = 4;
+/// Lines are sent as soon as they have this size.
+const CHUNK_BYTES: usize = 64 * 1024;
+
+/// `?path=&acl=`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ExportQuery {
+    path: String,
+    acl: Option<bool>,
+}
+
+/// The first line of the file.
+#[derive(Debug, Serialize)]
+struct Header<'a> {
+    format: &'static str,
+    cluster: &'a str,
+    path: &'a ZnodePath,
+    revision: RevisionId,
+    at: Timestamp,
+    acl: bool,
+}
+
+/// The line of a znode.
+#[derive(Debug, Serialize)]
+struct Line {
+    path: ZnodePath,
+    /// The data if it is UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    base64: Option<Bytes>,
+    /// Why there is no data: `masked` or `unreadable`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    omitted: Option<&'static str>,
+    /// Whether the data or the ACL is newer than the revision, or missing because the znode was deleted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    changed: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    acl: Option<Vec<AclEntry>>,
+    /// The owner of an ephemeral znode.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    session: Option<SessionId>,
+    /// How many children it ever had, from which ZooKeeper numbers sequential ones.
+    children_created: u32,
+}
+
+/// The last line.
+#[derive(Debug, Serialize)]
+struct End {
+    znodes: u64,
+    /// Of the lines of all znodes.
+    sha256: String,
+}
+
+struct Export {
+    cluster: VisibleCluster,
+    revision: Arc<VisibleRevision>,
+    top: ZnodePath,
+    next: Option<ZnodePath>,
+    with_acls: bool,
+    file: GzEncoder<Vec<u8>>,
+    znodes: u64,
+    hash: Sha256,
+    _permit: Permit<()>,
+}
+
+/// If ZooKeeper does not answer, the response breaks off, so a file with its last line is complete.
+pub(super) async fn export(
+    context: ClusterContext,
+    headers: HeaderMap,
+    Query(query): Query<ExportQuery>,
+) -> Result<Response, Problem> {
+    // Other sites can make a browser send this request, which reads from ZooKeeper and writes to the audit log.
+    if headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
+        let detail = "exports must be started from the console's own site";
+        return Err(Problem::new(RefusalCode::ForeignRequest, detail));
+    }
+    let path = parse_path(&query.path)?;
+    let cluster = context.visible();
+    let revision = cluster.revision();
+    if !matches!(revision.info().status, ClusterStatus::Live | ClusterStatus::ReadOnly) {
+        let detail = "the mirror may be out of date; see the status of the cluster";
+        return Err(Problem::new(RefusalCode::NotLive, detail));
+    }
+    if revision.record(&path).is_none() {
+        return Err(no_node(&path));
+    }
+    let app = &context.app;
+    let permit = app.exports.acquire(Some(()), MAX_EXPORTS).ok_or_else(|| {
+        Problem::new(RefusalCode::Busy, "too many exports are running; try again when one has ended")
+    })?;
+    let znodes = revision.descendants(&path) + 1;
+    let with_acls = query.acl.unwrap_or(znodes <= MAX_DEFAULT_ACLS);
+    let detail = format!("{znodes} znodes{}", if with_acls { " with their ACLs" } else { "" });
+    let (principal, name) = (&context.principal, context.name());
+    app.audit.record_cluster_event(principal, "export", name, Some(&path), detail).await?;
+
+    let at = clock::now();
+    let time: String = at.to_string().chars().filter(char::is_ascii_alphanumeric).collect();
+    let name = format!("{}{}-{time}.jsonl.gz", context.name(), path.as_str().replace('/', "-"));
+    let header = Header {
+        format: FORMAT,
+        cluster: context.name(),
+        path: &path,
+        revision: revision.id(),
+        at,
+        acl: with_acls,
+    };
+    let mut file = GzEncoder::new(Vec::new(), Compression::fast());
+    // Writing to memory cannot fail.
+    file.write_all(&json_line(&header)).ok();
+    let export = Export {
+        cluster,
+        revision,
+        next: Some(path.clone()),
+        top: path,
+        with_acls,
+        file,
+        znodes: 0,
+        hash: Sha256::new(),
+        _permit: permit,
+    };
+    Ok((file_headers("application/gzip", &name), Body::from_stream(chunks(export))).into_response())
+}
+
+fn chunks(export: Export) -> impl Stream<Item = Result<Vec<u8>, BoxError>> {
+    let chunks = stream::try_unfold(Some(export), async |export| {
+        let Some(export) = export else { return Ok(None) };
+        export.next_chunk().await.map(Some)
+    });
+    chunks.inspect_err(|error: &BoxError| {
+        tracing::warn!(error = %error_chain(&**error), "an export was interrupted");
+    })
+}
+
+impl Export {
+    /// The next part of the file, and the export unless it is complete.
+    async fn next_chunk(mut self) -> Result<(Vec<u8>, Option<Self>), BoxError> {
+        // Most chunks need no request, and would keep other tasks from running.
+        tokio::task::yield_now().await;
+        let mut size = 0;
+        while size < CHUNK_BYTES {
+            let Some(path) = self.next.take() else {
+                let end = End { znodes: self.znodes, sha256: hex::encode(self.hash.finalize()) };
+                self.file.write_all(&json_line(&end))?;
+                return Ok((self.file.finish()?, None));
+            };
+            self.next = self.revision.next_path(&self.top, &path);
+            let line = json_line(&self.read_line(path).await?);
+            self.file.write_all(&line)?;
+            self.hash.update(&line);
+            self.znodes += 1;
+            size += line.len();
+        }
+        Ok((std::mem::take(self.file.get_mut()), Some(self)))
+    }
+
+    async fn read_line(&self, path: ZnodePath) -> Result<Line, Error> {
+        let record = self.revision.record(&path).cloned().unwrap_or_default();
+        let stat = record.stat;
+        let mut line = Line {
+            omitted: None,
+            text: None,
+            base64: None,
+            changed: false,
+            acl: None,
+            session: stat.owner(),
+            children_created: stat.children_created(),
+            path,
+        };
+        let is_complete = usize::try_from(stat.data_length).is_ok_and(|length| length == record.data.len());
+        if !record.readable {
+            let is_masked = !self.revision.visibility().can_see_data(&line.path);
+            line.omitted = Some(if is_masked { "masked" } else { "unreadable" });
+        } else if is_complete {
+            line.set_data(&record.data);
+        } else {
+            match self.cluster.read_data(&line.path).await {
+                Ok((data, now)) => {
+                    line.changed = (now.czxid, now.mzxid) != (stat.czxid, stat.mzxid);
+                    line.set_data(&data);
+                }
+                Err(Error::NoNode) => line.changed = true,
+                Err(Error::NoAuth) => line.omitted = Some("unreadable"),
+                Err(error) => return Err(error),
+            }
+        }
+        if self.with_acls {
+            match self.cluster.read_acl(&line.path).await {
+                Ok((acl, now)) => {
+                    line.changed |= (now.czxid, now.aversion) != (stat.czxid, stat.aversion);
+                    line.acl = Some(acl);
+                }
+                Err(Error::NoNode) => line.changed = true,
+                Err(Error::NoAuth) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(line)
+    }
+}
+
+impl Line {
+    fn set_data(&mut self, data: &[u8]) {
+        match std::str::from_utf8(data) {
+            Ok(text) => self.text = Some(text.to_owned()),
+            Err(_) => self.base64 = Some(Bytes(data.to_vec())),
+        }
+    }
+}
+
+fn json_line(value: &impl Serialize) -> Vec<u8> {
+    // These values can always be serialised.
+    let mut line = serde_json::to_vec(value).unwrap_or_default();
+    line.push(b'\n');
+    line
+}

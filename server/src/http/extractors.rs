@@ -1,0 +1,153 @@
+//! Extractors for handlers. Invalid requests are answered with a problem.
+
+use axum::extract::rejection::{JsonRejection, QueryRejection};
+use axum::extract::{FromRequest, FromRequestParts, Path, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, header};
+use axum::{Json, RequestPartsExt};
+use futures::StreamExt;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use zooscope_protocol::{RefusalCode, Timestamp, View, ZnodePath};
+
+use super::Problem;
+use super::middleware::RequestIdentity;
+pub(super) use crate::app::VisibleCluster;
+use crate::app::{App, ClusterContext};
+use crate::auth::Principal;
+
+const MAX_BODY_BYTES: usize = 64 * 1024;
+/// For bodies that name thousands of znodes or contain the data of one.
+pub(super) const MAX_LONG_BODY_BYTES: usize = 4 * 1024 * 1024;
+const MAX_DRAINED_BYTES: usize = 8 * 1024 * 1024;
+
+/// The query parameters.
+#[derive(Debug)]
+pub(super) struct Query<T>(pub(super) T);
+
+/// A JSON body.
+#[derive(Debug)]
+pub(super) struct Body<T, const MAX_BYTES: usize = MAX_BODY_BYTES>(pub(super) T);
+
+/// `?path=`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct PathQuery {
+    pub(super) path: String,
+}
+
+/// `?at=`, a time in the past.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TimeQuery {
+    pub(super) at: Option<Timestamp>,
+}
+
+pub(super) fn parse_path(text: &str) -> Result<ZnodePath, Problem> {
+    ZnodePath::parse(text).map_err(|error| Problem::new(RefusalCode::BadPath, format!("`path`: {error}")))
+}
+
+pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, Problem> {
+    let limit = given.unwrap_or(default);
+    if (1..=View::MAX_ROWS).contains(&limit) {
+        Ok(limit as usize)
+    } else {
+        Err(Problem::new(RefusalCode::BadRequest, format!("`limit` must be 1 to {}", View::MAX_ROWS)))
+    }
+}
+
+/// Whether the client asks for a media type by its name.
+pub(super) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
+    let values = headers.get_all(header::ACCEPT).iter();
+    values.filter_map(|value| value.to_str().ok()).any(|value| value.contains(media_type))
+}
+
+impl FromRequestParts<App> for ClusterContext {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        #[derive(Deserialize)]
+        struct Params {
+            cluster: String,
+        }
+        let Path(Params { cluster }) = parts
+            .extract::<Path<Params>>()
+            .await
+            .map_err(|_| Problem::new(RefusalCode::BadRequest, "the path names no cluster"))?;
+        let unknown = || {
+            let detail = format!("there is no cluster called `{cluster}`; GET /api/v1/clusters lists them");
+            Problem::new(RefusalCode::UnknownCluster, detail)
+        };
+        let cluster = app.cluster(&cluster).cloned().ok_or_else(unknown)?;
+        let principal = Principal::from_request_parts(parts, app).await?;
+        Ok(Self { app: app.clone(), cluster, principal })
+    }
+}
+
+impl FromRequestParts<App> for VisibleCluster {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        Ok(ClusterContext::from_request_parts(parts, app).await?.visible())
+    }
+}
+
+impl FromRequestParts<App> for Principal {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
+        let Some(identity) = parts.extensions.get::<RequestIdentity>() else {
+            tracing::error!("a route is missing the middleware that identifies callers");
+            return Err(Problem::internal());
+        };
+        identity.principal.clone().map_err(Problem::from)
+    }
+}
+
+impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
+        let query = axum::extract::Query::<T>::try_from_uri(&parts.uri);
+        query
+            .map(|query| Self(query.0))
+            .map_err(|rejection: QueryRejection| Problem::new(RefusalCode::BadRequest, rejection.body_text()))
+    }
+}
+
+/// Reads a body, or returns `None` if it is too long. The rest of such a body is drained: a client that is still sending when the
+/// connection closes would not see the response.
+async fn read_limited(body: axum::body::Body, max_bytes: usize) -> Option<Vec<u8>> {
+    let (mut read, mut length) = (Vec::new(), 0_usize);
+    let mut chunks = body.into_data_stream();
+    while let Some(Ok(chunk)) = chunks.next().await {
+        length = length.saturating_add(chunk.len());
+        if length <= max_bytes {
+            read.extend_from_slice(&chunk);
+        } else if length > MAX_DRAINED_BYTES {
+            break;
+        }
+    }
+    (length <= max_bytes).then_some(read)
+}
+
+impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, MAX_BYTES> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
+        let (head, body) = request.into_parts();
+        let Some(body) = read_limited(body, MAX_BYTES).await else {
+            return Err(Problem::new(RefusalCode::TooLarge, format!("the body exceeds {MAX_BYTES} bytes")));
+        };
+        match Json::<T>::from_request(Request::from_parts(head, body.into()), app).await {
+            Ok(Json(body)) => Ok(Self(body)),
+            Err(rejection) => {
+                let code = match &rejection {
+                    JsonRejection::MissingJsonContentType(_) => RefusalCode::BadMediaType,
+                    _ => RefusalCode::BadBody,
+                };
+                Err(Problem::new(code, rejection.body_text()))
+            }
+        }
+    }
+}

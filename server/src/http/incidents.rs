@@ -1,0 +1,296 @@
+//! Incidents, with what users did about them.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::Path;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use serde::Deserialize;
+use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::escape::escape_invisible;
+use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
+use zooscope_protocol::{Event, EventKind, RefusalCode, Timestamp, ZnodePath};
+
+use super::Problem;
+use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
+use crate::app::ClusterContext;
+use crate::audit::{Filter, describe_action};
+use crate::auth::{Permission, root_scope};
+use crate::clock;
+use crate::recorder::IncidentRecord;
+use crate::telemetry::error_chain;
+
+/// The maximum number of entries of the audit log that are read for a page.
+const MAX_ACTIONS: usize = 1_000;
+/// An action may be recorded shortly after the problem has ended.
+const ACTION_DELAY_MS: i64 = 10_000;
+const MAX_MUTE_MINUTES: u32 = 7 * 24 * 60;
+
+/// `?open=&path=&before=&limit=`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct IncidentsQuery {
+    open: Option<bool>,
+    path: Option<String>,
+    before: Option<u64>,
+    limit: Option<u32>,
+}
+
+/// `{id}`.
+#[derive(Debug, Deserialize)]
+pub(super) struct IncidentId {
+    id: String,
+}
+
+/// A page of incidents, the newest first.
+pub(super) async fn list(
+    context: ClusterContext,
+    Query(query): Query<IncidentsQuery>,
+) -> Result<Json<IncidentPage>, Problem> {
+    let within = query.path.as_deref().map(parse_path).transpose()?;
+    let limit = parse_limit(query.limit, 100)?;
+    let mut records = context.visible().incidents();
+    let open = records.iter().filter(|record| record.until.is_none()).count();
+    records.retain(|record| {
+        query.open.is_none_or(|open| record.until.is_none() == open)
+            && query.before.is_none_or(|before| record.id < before)
+            && within.as_ref().is_none_or(|within| paths(record).any(|path| path.is_within(within)))
+    });
+    let has_more = records.len() > limit;
+    records.truncate(limit);
+    let next = records.last().filter(|_| has_more).map(|record| record.id);
+    let items = with_actions(&context, records).await;
+    Ok(Json(IncidentPage { open: u32::try_from(open).unwrap_or(u32::MAX), items, next }))
+}
+
+/// One incident, also as Markdown.
+pub(super) async fn get(
+    context: ClusterContext,
+    Path(IncidentId { id }): Path<IncidentId>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let incident = incident(&context, &id).await?;
+    if accepts(&headers, "text/markdown") {
+        let content_type = [(header::CONTENT_TYPE, "text/markdown; charset=utf-8")];
+        return Ok((content_type, markdown(context.name(), &incident, clock::now())).into_response());
+    }
+    Ok(Json(incident).into_response())
+}
+
+/// Stops the alerts of an incident for a while.
+pub(super) async fn mute(
+    context: ClusterContext,
+    Path(IncidentId { id }): Path<IncidentId>,
+    Body(MuteRequest { minutes }): Body<MuteRequest>,
+) -> Result<Json<Incident>, Problem> {
+    let (app, principal, cluster) = (&context.app, &context.principal, context.name());
+    let record = find(&context, &id);
+    let path = record.as_ref().ok().and_then(|record| record.finding.about.path());
+    let scope = path.map_or_else(root_scope, |path| BTreeSet::from([path.clone()]));
+    let permission = BTreeSet::from([Permission::Mute]);
+    let allowed = app.authorizer.check(principal, &permission, &scope, cluster);
+    app.audit.record_if_denied(principal, "mute", Some(cluster), path, allowed).await?;
+    let IncidentRecord { id: number, finding, .. } = record.as_ref().map_err(|_| unknown_incident())?;
+    if minutes > MAX_MUTE_MINUTES {
+        let detail = format!("`minutes` must be at most {MAX_MUTE_MINUTES}, which is a week");
+        return Err(Problem::new(RefusalCode::BadRequest, detail));
+    }
+    let until = (minutes > 0).then(|| Timestamp(clock::now().0 + i64::from(minutes) * 60_000));
+    let what = format!("incident {number} ({}, {})", finding.code, finding.about);
+    let detail = match until {
+        Some(until) => format!("mute {what} until {until:#}"),
+        None => format!("end the mute of {what}"),
+    };
+    app.audit.record_cluster_event(principal, "mute", cluster, path, detail).await?;
+    context.cluster.mute_incident(*number, until);
+    Ok(Json(incident(&context, &id).await?))
+}
+
+fn unknown_incident() -> Problem {
+    Problem::new(RefusalCode::NotFound, "there is no incident with this number; old ones are deleted")
+}
+
+fn find(context: &ClusterContext, id: &str) -> Result<IncidentRecord, Problem> {
+    let id: u64 = id.parse().map_err(|_| unknown_incident())?;
+    let mut records = context.visible().incidents().into_iter();
+    records.find(|record| record.id == id).ok_or_else(unknown_incident)
+}
+
+async fn incident(context: &ClusterContext, id: &str) -> Result<Incident, Problem> {
+    let record = find(context, id)?;
+    with_actions(context, vec![record]).await.pop().ok_or_else(unknown_incident)
+}
+
+/// The znodes that an incident is about.
+fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
+    record.finding.about.path().into_iter().chain(&record.finding.members)
+}
+
+/// Adds what users did at the znodes of each incident while it was open.
+async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) -> Vec<Incident> {
+    let cluster = Some(context.name().to_owned());
+    let from = records.iter().map(|record| record.since).min();
+    let to = records.iter().map(last_action_at).max().map(|last| Timestamp(last.0.saturating_add(1)));
+    let filter = Filter { cluster, from, to, newest: true, ..Filter::default() };
+    let entries = if from.is_none() { Ok(Vec::new()) } else { read_actions(context, filter).await };
+    let entries = entries.unwrap_or_else(|error| {
+        tracing::error!(error, "the actions of incidents cannot be read from the audit log");
+        Vec::new()
+    });
+    records.into_iter().map(|record| to_incident(record, &entries)).collect()
+}
+
+/// The visible actions, the oldest first. Errors: why the log cannot be read.
+async fn read_actions(
+    context: &ClusterContext,
+    filter: Filter,
+) -> Result<Vec<(Option<ZnodePath>, AuditEntry)>, String> {
+    let page = context.app.audit.page(filter, MAX_ACTIONS).await.map_err(|error| error_chain(&error))?;
+    let visibility = context.app.authorizer.visibility(&context.principal, context.name());
+    let is_action = |entry: &AuditEntry| entry.kind != "export" && entry.outcome.as_deref() != Some("denied");
+    let entries = page.items.into_iter().rev().filter(is_action);
+    let with_path = entries.map(|entry| {
+        let path = entry.path.as_deref().and_then(|path| ZnodePath::parse(path).ok());
+        (path, entry)
+    });
+    Ok(with_path.filter(|(path, _)| path.as_ref().is_none_or(|path| visibility.can_see(path))).collect())
+}
+
+/// The latest time at which an action can belong to an incident.
+fn last_action_at(record: &IncidentRecord) -> Timestamp {
+    Timestamp(record.until.map_or(i64::MAX, |until| until.0 + ACTION_DELAY_MS))
+}
+
+fn to_incident(record: IncidentRecord, entries: &[(Option<ZnodePath>, AuditEntry)]) -> Incident {
+    let end = last_action_at(&record);
+    // The eviction of a session has no path.
+    let is_about = |(path, entry): &&(Option<ZnodePath>, AuditEntry)| {
+        (record.since..=end).contains(&entry.at)
+            && path.as_ref().is_none_or(|path| paths(&record).any(|own| path.is_within(own)))
+    };
+    let to_event = |(path, entry): &(Option<ZnodePath>, AuditEntry)| Event {
+        seq: entry.seq,
+        at: entry.at,
+        kind: EventKind::Action,
+        path: path.clone(),
+        zxid: None,
+        previous_zxid: None,
+        note: Some(describe_action(entry, entry.outcome.as_deref().unwrap_or("running"))),
+    };
+    let actions = entries.iter().filter(is_about).map(to_event).collect();
+    Incident {
+        id: record.id,
+        code: record.finding.code,
+        severity: record.finding.severity,
+        about: record.finding.about,
+        sentence: record.finding.sentence,
+        since: record.since,
+        until: record.until,
+        sessions: record.sessions,
+        actions,
+        muted_until: record.muted_until,
+    }
+}
+
+/// A report for a post-mortem.
+fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
+    let Incident { id, code, severity, about, since, until, .. } = incident;
+    let duration = Duration::from_secs(since.millis_until(until.unwrap_or(now)) / 1_000);
+    let end = until.map_or_else(|| "still open".to_owned(), |until| format!("{until:#}"));
+    let title = escape_markdown(&format!("{}, {about}", code.replace('_', " ")));
+    let mut text = format!(
+        "# Incident {id}: {title}\n\n{}\n\n- Cluster: {cluster}\n- Severity: {}\n- Start: {since:#}\n- End: {end}\n- Duration: {}\n",
+        escape_markdown(&incident.sentence),
+        format!("{severity:?}").to_lowercase(),
+        humantime::format_duration(duration),
+    );
+    if !incident.sessions.is_empty() {
+        let sessions: Vec<String> = incident.sessions.iter().map(|session| format!("`{session}`")).collect();
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "- Affected sessions: {}", sessions.join(", "));
+    }
+    text.push_str("\n## Actions\n\n");
+    if incident.actions.is_empty() {
+        text.push_str("None with this console.\n");
+    }
+    for Event { at, path, note, .. } in &incident.actions {
+        let place = path.as_ref().map(|path| format!(" ({path})")).unwrap_or_default();
+        let note = escape_markdown(&format!("{}{place}", note.as_deref().unwrap_or_default()));
+        let _ = writeln!(text, "- {at:#}: {note}");
+    }
+    text
+}
+
+/// Client names, reasons and paths are no markup.
+fn escape_markdown(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in escape_invisible(text).chars() {
+        match c {
+            '\n' | '\r' => escaped.push(' '),
+            '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '#' | '|' | '~' | '&' => {
+                escaped.extend(['\\', c]);
+            }
+            c => escaped.push(c),
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::{Finding, FindingSubject, SessionId, Severity};
+
+    use super::*;
+
+    fn entry(at: i64, path: Option<&str>, kind: &str) -> (Option<ZnodePath>, AuditEntry) {
+        let author = crate::audit::Author::unauthenticated("ann", std::net::IpAddr::from([127, 0, 0, 1]));
+        let entry = crate::audit::new_action(author, "id", kind);
+        let outcome = Some("done".to_owned());
+        let reason = Some("it *hung*".to_owned());
+        (
+            path.map(|path| ZnodePath::parse(path).unwrap()),
+            AuditEntry { at: Timestamp(at), outcome, reason, ..entry },
+        )
+    }
+
+    #[test]
+    fn report_lists_actions_at_the_lock() {
+        let lock = ZnodePath::parse("/locks/pay").unwrap();
+        let sentence = "<b>x</b> has been waiting.".to_owned();
+        let finding = Finding::new(
+            "waiting_long",
+            Severity::Critical,
+            FindingSubject::Lock(lock),
+            sentence,
+            Vec::new(),
+        );
+        let record = IncidentRecord {
+            id: 7,
+            finding,
+            since: Timestamp(60_000),
+            until: Some(Timestamp(185_000)),
+            sessions: vec![SessionId(1)],
+            muted_until: None,
+            announced: None,
+        };
+        let entries = [
+            entry(50_000, Some("/locks/pay/a"), "revoke"),
+            entry(70_000, Some("/locks/payroll"), "delete"),
+            entry(80_000, None, "evict"),
+            entry(186_000, Some("/locks/pay/a"), "release"),
+            entry(200_000, Some("/locks/pay/b"), "release"),
+        ];
+        let incident = to_incident(record, &entries);
+        assert_eq!(
+            markdown("prod", &incident, Timestamp(0)),
+            "# Incident 7: waiting long, /locks/pay\n\n\\<b\\>x\\</b\\> has been waiting.\n\n- Cluster: prod\n\
+             - Severity: critical\n- Start: 1970-01-01 00:01:00 UTC\n- End: 1970-01-01 00:03:05 UTC\n- Duration: 2m 5s\n\
+             - Affected sessions: `0x0000000000000001`\n\n## Actions\n\n\
+             - 1970-01-01 00:01:20 UTC: evict by ann: done; it \\*hung\\*\n\
+             - 1970-01-01 00:03:06 UTC: release by ann: done; it \\*hung\\* (/locks/pay/a)\n"
+        );
+    }
+}

@@ -1,0 +1,295 @@
+//! What happens to every request before its handler: check where it comes from, identify the caller, and add security headers to the
+//! response.
+
+use std::net::{IpAddr, SocketAddr};
+
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::Method;
+use axum::http::header::{self, HeaderName, HeaderValue};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use zooscope_protocol::{Refusal, RefusalCode, api};
+
+use super::Problem;
+use crate::app::App;
+use crate::auth::Principal;
+use crate::auth::authenticator::single_header;
+
+const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
+
+/// The OpenID provider itself sends requests here, see [`super::login::oidc_backchannel`].
+const BACK_CHANNEL_PATH: &str = "/oidc/backchannel";
+
+/// Pages load only the console's own files, and no other site can embed them. HTML that scripts create passes the policy in
+/// `assets/js/sinks.js`.
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; img-src 'self'; \
+     font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; \
+     require-trusted-types-for 'script'; trusted-types default";
+
+/// The caller of a request, as an extension of the request.
+#[derive(Debug, Clone)]
+pub(super) struct RequestIdentity {
+    pub(super) address: IpAddr,
+    /// The principal, or why the request is not authenticated.
+    pub(super) principal: Result<Principal, Refusal>,
+}
+
+/// Identifies the caller. Requests without a valid identity pass, see [`require_principal`].
+pub(super) async fn identify(State(app): State<App>, mut request: Request, next: Next) -> Response {
+    let Some(ConnectInfo(peer)) = request.extensions().get::<ConnectInfo<SocketAddr>>().copied() else {
+        tracing::error!("a request has no client address");
+        return Problem::internal().into_response();
+    };
+    let peer = peer.ip().to_canonical();
+    let (listen, authenticator) = (&app.config.listen, &app.authenticator);
+    let is_unencrypted = listen.is_reachable_remotely() && !listen.has_certificate() && !peer.is_loopback();
+    if is_unencrypted && !authenticator.is_trusted_proxy(peer) {
+        let detail = "this console has no TLS certificate and can only be reached through its proxy";
+        return Problem::new(RefusalCode::ForeignRequest, detail).into_response();
+    }
+    let headers = request.headers();
+    let address = authenticator.client_address(headers, peer);
+    let principal = authenticator
+        .authenticate(headers, peer)
+        .and_then(|known| known.ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "sign in first")));
+    request.extensions_mut().insert(RequestIdentity { address, principal });
+    next.run(request).await
+}
+
+/// Refuses requests that are not authenticated.
+pub(super) async fn require_principal(request: Request, next: Next) -> Response {
+    match request.extensions().get::<RequestIdentity>().map(|identity| &identity.principal) {
+        Some(Ok(_)) => next.run(request).await,
+        Some(Err(refusal)) => Problem::from(refusal.clone()).into_response(),
+        None => Problem::internal().into_response(),
+    }
+}
+
+/// Adds security headers to every response.
+pub(super) async fn add_headers(State(app): State<App>, request: Request, next: Next) -> Response {
+    let mut response = next.run(request).await;
+    let headers = response.headers_mut();
+    for (name, value) in [
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "no-referrer"),
+        (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
+        (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    // Downloads have a stricter policy, and static files can be cached.
+    let policy = HeaderValue::from_static(CONTENT_SECURITY_POLICY);
+    headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(policy);
+    headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    if app.config.listen.has_certificate() {
+        headers.insert(header::STRICT_TRANSPORT_SECURITY, HeaderValue::from_static("max-age=31536000"));
+    }
+    response
+}
+
+/// Protects against other sites. The check of `Host` stops pages whose own name resolves to 127.0.0.1 (DNS rebinding). `Origin`,
+/// `Sec-Fetch-Site` and a header that other sites cannot set stop forged requests (CSRF).
+pub(super) async fn check_origin(State(app): State<App>, request: Request, next: Next) -> Response {
+    match check_request(&app.config.listen.allowed_hosts, app.authenticator.uses_tls, &request) {
+        Ok(()) => next.run(request).await,
+        Err(problem) => problem.into_response(),
+    }
+}
+
+fn check_request(allowed_hosts: &[String], uses_tls: bool, request: &Request) -> Result<(), Problem> {
+    let headers = request.headers();
+    let foreign = |detail: &str| Err(Problem::new(RefusalCode::ForeignRequest, detail));
+    let no_host = |detail: &str| Err(Problem::new(RefusalCode::ForeignHost, detail));
+    let Some(host) = single_header(headers, header::HOST) else {
+        return no_host("the request must have one Host header");
+    };
+    // The request line may name a host, too. A proxy might check one while this console uses the other.
+    if request.uri().authority().is_some_and(|authority| !authority.as_str().eq_ignore_ascii_case(host)) {
+        return no_host("the request names two different hosts");
+    }
+    if !is_own_host(allowed_hosts, host) {
+        return no_host("unknown Host; add it to `allowed_hosts` in the configuration");
+    }
+    let is_own_origin = headers.contains_key(header::ORIGIN).then(|| {
+        single_header(headers, header::ORIGIN).is_some_and(|origin| is_same_origin(origin, host, uses_tls))
+    });
+    // No other site can make a browser send a token.
+    let has_token = headers.contains_key(header::AUTHORIZATION) && !headers.contains_key(header::COOKIE);
+    if headers.contains_key(header::UPGRADE) {
+        return match is_own_origin {
+            Some(true) => Ok(()),
+            None if has_token => Ok(()),
+            _ => foreign("a stream must be opened from the console's own site, with its Origin header"),
+        };
+    }
+    // Requests of the OpenID provider are authenticated by the signature of their token.
+    let is_provider = request.uri().path() == BACK_CHANNEL_PATH;
+    if is_provider || matches!(*request.method(), Method::GET | Method::HEAD) {
+        return Ok(());
+    }
+    let is_own_site = headers
+        .contains_key("sec-fetch-site")
+        .then(|| single_header(headers, "sec-fetch-site") == Some("same-origin"));
+    let is_unknown = (is_own_site, is_own_origin) == (None, None) && !has_token;
+    if is_own_site == Some(false) || is_own_origin == Some(false) || is_unknown {
+        return foreign("changes must come from the console's own site, with its Origin header");
+    }
+    if single_header(headers, api::CSRF_HEADER) != Some("1") {
+        return foreign("changes need the header `X-Zooscope: 1`");
+    }
+    Ok(())
+}
+
+/// Accepts any port, because an SSH tunnel can have another local port.
+fn is_own_host(allowed_hosts: &[String], host: &str) -> bool {
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()) => name,
+        _ => host,
+    };
+    let mut allowed = LOOPBACK_NAMES.into_iter().chain(allowed_hosts.iter().map(String::as_str));
+    allowed.any(|own| name.eq_ignore_ascii_case(own))
+}
+
+fn is_same_origin(origin: &str, host: &str, uses_tls: bool) -> bool {
+    let rest = origin.strip_prefix(if uses_tls { "https://" } else { "http://" });
+    rest.is_some_and(|rest| rest.eq_ignore_ascii_case(host))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+
+    use super::*;
+
+    fn request(method: &str, headers: &[(&str, &str)]) -> Request {
+        let builder = axum::http::Request::builder().method(method).uri("/api/v1/clusters");
+        let builder = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
+        builder.body(Body::empty()).unwrap()
+    }
+
+    #[test]
+    fn foreign_host_is_refused() {
+        let allowed = ["ops.example".to_owned()];
+        for host in [
+            "localhost:9180",
+            "127.0.0.1:1",
+            "[::1]:9180",
+            "[::1]",
+            "LOCALHOST",
+            "ops.example:443",
+            "OPS.example",
+            "ops.example",
+        ] {
+            assert!(check_request(&allowed, false, &request("GET", &[("host", host)])).is_ok(), "{host}");
+        }
+        for host in [
+            "evil.example",
+            "127.0.0.1.evil.example",
+            "evil.example:9180",
+            "localhost.",
+            "ops.example.",
+            "localhost.evil.example",
+            "user@localhost",
+            "ops.example@evil.example",
+            "localhost:",
+            "localhost:x",
+            "localhost:9180:1",
+            "localhost#evil",
+            "localhost/evil",
+            "localhost,evil.example",
+            "localhost evil.example",
+            "[::ffff:127.0.0.1]",
+            "[::ffff:127.0.0.1]:9180",
+            "[::1",
+            "::1",
+            "127.1",
+            "2130706433",
+            "0x7f000001",
+            "0.0.0.0",
+            "",
+        ] {
+            let problem = check_request(&allowed, false, &request("GET", &[("host", host)])).expect_err(host);
+            assert_eq!(problem.code(), RefusalCode::ForeignHost, "{host}");
+        }
+        let check = |headers: &[(&str, &str)]| check_request(&allowed, false, &request("GET", headers));
+        let forwarded = [("host", "evil.example"), ("x-forwarded-host", "localhost")];
+        assert!(check(&forwarded).is_err(), "X-Forwarded-Host is ignored");
+        assert!(check(&[]).is_err());
+        assert!(check(&[("host", "localhost"), ("host", "localhost")]).is_err());
+        let absolute = |uri: &str| {
+            let request = axum::http::Request::builder().uri(uri).header("host", "localhost:9180");
+            check_request(&allowed, false, &request.body(Body::empty()).unwrap())
+        };
+        assert!(absolute("http://localhost:9180/api/v1/clusters").is_ok());
+        assert!(absolute("http://evil.example/api/v1/clusters").is_err());
+        assert!(absolute("http://ops.example/api/v1/clusters").is_err(), "both are allowed, but they differ");
+    }
+
+    const HOST: (&str, &str) = ("host", "localhost:9180");
+    const CSRF: (&str, &str) = ("x-zooscope", "1");
+
+    fn accepts(method: &str, headers: &[(&str, &str)]) -> bool {
+        check_request(&[], false, &request(method, headers)).is_ok()
+    }
+
+    #[test]
+    fn cross_site_write_is_refused() {
+        let sites = [None, Some("same-origin"), Some("same-site"), Some("cross-site"), Some("none")];
+        let origins = [
+            None,
+            Some("http://localhost:9180"),
+            Some("http://localhost:9181"),
+            Some("https://localhost:9180"),
+            Some("http://sub.localhost:9180"),
+            Some("http://evil.example"),
+            Some("null"),
+        ];
+        for method in ["POST", "PUT", "DELETE", "PATCH", "OPTIONS"] {
+            for (site, origin) in sites.iter().flat_map(|site| origins.map(|origin| (*site, origin))) {
+                for csrf in [None, Some("1"), Some("2")] {
+                    let mut headers = vec![HOST];
+                    headers.extend(site.map(|site| ("sec-fetch-site", site)));
+                    headers.extend(origin.map(|origin| ("origin", origin)));
+                    headers.extend(csrf.map(|value| ("x-zooscope", value)));
+                    let (own_site, own_origin) = ("same-origin", "http://localhost:9180");
+                    let is_known = site.is_some() || origin.is_some();
+                    let is_own = site.is_none_or(|site| site == own_site)
+                        && origin.is_none_or(|its| its == own_origin);
+                    let expected = is_known && is_own && csrf == Some("1");
+                    assert_eq!(accepts(method, &headers), expected, "{method} {headers:?}");
+                }
+            }
+        }
+        let (own, other) = (("origin", "http://localhost:9180"), ("origin", "http://evil.example"));
+        assert!(!accepts("POST", &[HOST, own, other, CSRF]));
+        let (own, other) = (("sec-fetch-site", "same-origin"), ("sec-fetch-site", "cross-site"));
+        assert!(!accepts("POST", &[HOST, own, other, CSRF]));
+    }
+
+    #[test]
+    fn tls_requires_https_origin() {
+        for (origin, expected) in [("https://localhost:9180", true), ("http://localhost:9180", false)] {
+            let request = request("POST", &[HOST, ("origin", origin), CSRF]);
+            assert_eq!(check_request(&[], true, &request).is_ok(), expected, "{origin}");
+        }
+    }
+
+    #[test]
+    fn token_needs_no_origin() {
+        let (token, cookie) = (("authorization", "Bearer x"), ("cookie", "zooscope=x"));
+        assert!(accepts("POST", &[HOST, token, CSRF]));
+        assert!(!accepts("POST", &[HOST, token]));
+        assert!(!accepts("POST", &[HOST, token, CSRF, cookie]));
+        assert!(!accepts("POST", &[HOST, token, CSRF, ("origin", "http://evil.example")]));
+        assert!(!accepts("POST", &[HOST, token, CSRF, ("sec-fetch-site", "cross-site")]));
+        assert!(accepts("GET", &[HOST, token, ("upgrade", "websocket")]));
+    }
+
+    #[test]
+    fn stream_needs_origin() {
+        let upgrade = ("upgrade", "websocket");
+        assert!(!accepts("GET", &[HOST, upgrade]));
+        assert!(accepts("GET", &[HOST, upgrade, ("origin", "http://localhost:9180")]));
+        assert!(!accepts("GET", &[HOST, upgrade, ("origin", "null")]));
+    }
+}

@@ -1,0 +1,70 @@
+//! The search for znodes.
+
+use std::time::{Duration, Instant};
+
+use axum::Json;
+use serde::Deserialize;
+use tokio::runtime::Handle;
+use zooscope_model::SearchQuery;
+use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::{AuthMode, RefusalCode, ZnodePath};
+
+use super::Problem;
+use super::extractors::{Query, parse_limit, parse_path};
+use crate::app::ClusterContext;
+
+const MAX_QUERY_BYTES: usize = 1024;
+const SEARCH_TIME: Duration = Duration::from_millis(250);
+const MAX_SEARCHES: usize = 4;
+const MAX_SEARCHES_PER_USER: usize = 2;
+
+/// `?q=&all_data=&after=&limit=`.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SearchParameters {
+    q: String,
+    #[serde(default)]
+    all_data: bool,
+    after: Option<String>,
+    limit: Option<u32>,
+}
+
+pub(super) async fn search(
+    context: ClusterContext,
+    Query(parameters): Query<SearchParameters>,
+) -> Result<Json<SearchPage>, Problem> {
+    let limit = parse_limit(parameters.limit, 100)?;
+    let after = parameters.after.as_deref().map(parse_path).transpose()?;
+    if parameters.q.len() > MAX_QUERY_BYTES {
+        return Err(bad_request(format!("`q` has at most {MAX_QUERY_BYTES} bytes")));
+    }
+    let searches = &context.app.searches;
+    let all = searches.acquire(Some(String::new()), MAX_SEARCHES);
+    let signed_in = context.principal.mode != AuthMode::None;
+    let own = searches.acquire(signed_in.then(|| context.principal.subject.clone()), MAX_SEARCHES_PER_USER);
+    let permits = all.zip(own).ok_or_else(|| {
+        Problem::new(RefusalCode::Busy, "too many searches are running; try again in a moment")
+    })?;
+    let (cluster, runtime) = (context.visible(), Handle::current());
+    // The search continues if the request is dropped. The server waits for it when it stops.
+    let search = context.app.tasks.spawn_blocking(move || {
+        let _permits = permits;
+        let query = SearchQuery::parse(&parameters.q).map_err(|error| bad_request(error.to_string()))?;
+        let read_data = |path: &ZnodePath| {
+            let read = parameters.all_data.then(|| runtime.block_on(cluster.read_data(path)))?;
+            // The page counts znodes that could not be read.
+            read.ok().map(|(data, _)| data)
+        };
+        let revision = cluster.revision();
+        let end = Instant::now() + SEARCH_TIME;
+        Ok(Json(revision.search(&query, after.as_ref(), limit, || Instant::now() >= end, read_data)))
+    });
+    search.await.unwrap_or_else(|error| {
+        tracing::error!(%error, "a search crashed");
+        Err(Problem::internal())
+    })
+}
+
+fn bad_request(detail: String) -> Problem {
+    Problem::new(RefusalCode::BadRequest, detail)
+}

@@ -1,0 +1,199 @@
+//! Accepts connections, with limits on what clients can cost before they send a request.
+//!
+//! It speaks HTTP/1.1 only: HTTP/2 would save little here, and gives clients more ways to cost the server.
+
+use std::convert::Infallible;
+use std::future::Future;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::ConnectInfo;
+use futures::FutureExt as _;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use ipnet::IpNet;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tower::ServiceExt as _;
+
+use crate::auth::settings::{client_network, contains_address};
+use crate::config::Config;
+use crate::quota::{Permit, Quota};
+
+/// For the TLS handshake and for the header of each request.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_HEADER_BYTES: usize = 16 * 1024;
+const MAX_HEADERS: usize = 100;
+/// The kernel closes a connection whose client receives nothing for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// How much the kernel buffers beyond what the client is ready to receive.
+const MAX_UNSENT: u32 = 128 * 1024;
+const TOO_MANY_CONNECTIONS: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 5\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+/// Accepting fails while the process has no free file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// Serves until `stop` is cancelled, then completes the running requests.
+pub async fn serve(
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
+    router: Router,
+    limits: ConnectionLimits,
+    stop: CancellationToken,
+) {
+    let tasks = TaskTracker::new();
+    raise_file_limit();
+    #[cfg(target_os = "linux")]
+    if let Err(error) = limit_stalls(&listener) {
+        tracing::warn!(%error, "cannot set a timeout for clients that stop reading");
+    }
+    loop {
+        let accepted = tokio::select! {
+            () = stop.cancelled() => break,
+            accepted = listener.accept() => accepted,
+        };
+        let Ok((mut stream, peer)) = accepted else {
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+            continue;
+        };
+        let Some(permit) = limits.admit(peer.ip()) else {
+            // Answer without waiting for the client.
+            if tls.is_none() {
+                drop(stream.write(TOO_MANY_CONNECTIONS).now_or_never());
+            }
+            continue;
+        };
+        let (tls, router, stop) = (tls.clone(), router.clone(), stop.clone());
+        tasks.spawn(async move {
+            let _permit = permit;
+            stream.set_nodelay(true).ok();
+            match tls {
+                None => serve_connection(stream, peer, router, stop).await,
+                Some(tls) => {
+                    if let Ok(Ok(stream)) = tokio::time::timeout(HEADER_TIMEOUT, tls.accept(stream)).await {
+                        serve_connection(stream, peer, router, stop).await;
+                    }
+                }
+            }
+        });
+    }
+    tasks.close();
+    tasks.wait().await;
+}
+
+fn serve_connection(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    peer: SocketAddr,
+    router: Router,
+    stop: CancellationToken,
+) -> impl Future<Output = ()> + Send {
+    let service = service_fn(move |request: hyper::Request<Incoming>| {
+        let mut request = request.map(axum::body::Body::new);
+        request.extensions_mut().insert(ConnectInfo(peer));
+        let router = router.clone();
+        async move { Ok::<_, Infallible>(router.oneshot(request).await.unwrap_or_else(|never| match never {})) }
+    });
+    async move {
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(HEADER_TIMEOUT)
+            .max_buf_size(MAX_HEADER_BYTES)
+            .max_headers(MAX_HEADERS)
+            .serve_connection(TokioIo::new(stream), service)
+            .with_upgrades();
+        let mut connection = std::pin::pin!(connection);
+        // Errors only concern this client, and end its connection.
+        tokio::select! {
+            ended = connection.as_mut() => drop(ended),
+            () = stop.cancelled() => {
+                connection.as_mut().graceful_shutdown();
+                connection.await.ok();
+            }
+        }
+    }
+}
+
+/// Limits open connections, in total and per client address.
+#[derive(Debug)]
+pub struct ConnectionLimits {
+    total: Arc<Semaphore>,
+    by_address: Quota<IpAddr>,
+    per_address: usize,
+    trusted_proxies: Vec<IpNet>,
+}
+
+impl ConnectionLimits {
+    pub fn new(config: &Config) -> Self {
+        Self {
+            total: Arc::new(Semaphore::new(config.limits.sockets)),
+            by_address: Quota::default(),
+            per_address: config.limits.sockets_per_address,
+            trusted_proxies: config.listen.trusted_proxies.clone(),
+        }
+    }
+
+    /// Returns a permit to hold while the connection is open, or `None` if there are too many.
+    fn admit(&self, peer: IpAddr) -> Option<(OwnedSemaphorePermit, Permit<IpAddr>)> {
+        let peer = peer.to_canonical();
+        let shared = peer.is_loopback() || contains_address(&self.trusted_proxies, peer);
+        let address = self.by_address.acquire((!shared).then(|| client_network(peer)), self.per_address)?;
+        let total = self.total.clone().try_acquire_owned().ok()?;
+        Some((total, address))
+    }
+}
+
+/// Makes the kernel close connections whose client stops reading, and bounds its send buffers. Accepted connections inherit both.
+///
+/// A timeout on writes could not tell such a client from a slow one: a write succeeds only after a third of the send buffer is free.
+#[cfg(target_os = "linux")]
+fn limit_stalls(listener: &TcpListener) -> std::io::Result<()> {
+    let socket = socket2::SockRef::from(listener);
+    socket.set_tcp_user_timeout(Some(STALL_TIMEOUT))?;
+    socket.set_tcp_notsent_lowat(MAX_UNSENT)
+}
+
+/// Raises the number of files that the process may open, often 1,024 by default, as each connection is one of them.
+fn raise_file_limit() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_are_limited_per_address() {
+        let limits = ConnectionLimits {
+            total: Arc::new(Semaphore::new(6)),
+            by_address: Quota::default(),
+            per_address: 1,
+            trusted_proxies: vec!["10.0.0.1/32".parse().unwrap()],
+        };
+        let admit = |address: &str| limits.admit(address.parse().unwrap());
+        let first = admit("192.0.2.1");
+        assert!(first.is_some());
+        assert!(admit("192.0.2.1").is_none());
+        assert!(admit("::ffff:192.0.2.1").is_none(), "the same address, seen on an IPv6 socket");
+        let others = ["192.0.2.2", "2001:db8::1"].map(admit);
+        assert!(others.iter().all(Option::is_some));
+        assert!(admit("2001:db8::ffff:1").is_none(), "the same /64");
+        assert!(admit("2001:db8:0:1::1").is_some());
+        drop(first);
+        assert!(admit("192.0.2.1").is_some());
+        let exempt = ["10.0.0.1", "10.0.0.1", "::1", "127.0.0.1"].map(admit);
+        assert!(exempt.iter().all(Option::is_some));
+        assert!(admit("127.0.0.1").is_none(), "the total counts for every address");
+    }
+}

@@ -1,0 +1,16 @@
+//! The client for requests to systems that the configuration names: the OpenID provider, and receivers of alerts.
+
+use std::time::Duration;
+
+use crate::telemetry::error_chain;
+
+pub(crate) fn new() -> Result<reqwest::Client, String> {
+    // reqwest uses the default crypto provider of the process. An error means that it is already installed.
+    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+    reqwest::Client::builder()
+        // Redirects could lead to addresses that the configuration doesn't allow.
+        .redirect(reqwest::redirect::Policy::none())
+        .timeout(Duration::from_secs(10))
+        .build()
+        .map_err(|error| format!("cannot create an HTTP client: {}", error_chain(&error)))
+}

@@ -1,0 +1,345 @@
+//! The newest revision of the tree: [`Writer`] publishes it, [`Mirror`] reads it.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::mpsc::SyncSender;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use zooscope_model::{Declarations, Revision, SessionReport, Thresholds, Tree};
+use zooscope_protocol::{
+    AclEntry, ClusterInfo, ClusterStatus, EventKind, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
+};
+
+use super::watch::DirtyPaths;
+use super::{Journal, Reader, ValueHistory};
+use crate::clock;
+use crate::config::{Cluster, Limits};
+use crate::zookeeper::{Error, Session};
+
+/// Reads the mirror of one cluster.
+#[derive(Debug, Clone)]
+pub struct Mirror {
+    shared: Arc<Shared>,
+    revisions: watch::Receiver<Arc<Revision>>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    revisions: watch::Sender<Arc<Revision>>,
+    recorder: OnceLock<SyncSender<Arc<Revision>>>,
+    /// Held while the next revision is made from the newest one. Readers don't wait for it.
+    publishing: Mutex<()>,
+    journal: Journal,
+    values: ValueHistory,
+    reader: Mutex<Option<Arc<Reader>>>,
+    /// What the follower reads next.
+    dirty: Mutex<Arc<DirtyPaths>>,
+    /// When ZooKeeper last answered, 0 before the first answer.
+    last_answer: AtomicI64,
+    /// How long the last scan took, -1 before the first.
+    scan_ms: AtomicI64,
+}
+
+/// Statistics that are visible to every caller.
+#[derive(Debug, Clone, Copy)]
+pub struct MirrorStats {
+    pub revision: RevisionId,
+    pub znodes: u64,
+    pub is_connected: bool,
+    /// Whether the mirror follows every change.
+    pub is_live: bool,
+    /// How long ago ZooKeeper last answered; `None` before the first answer.
+    pub stale_ms: Option<u64>,
+    /// How long the last scan took, from its first request until the tree was published; `None` before the first scan.
+    pub scan_ms: Option<u64>,
+}
+
+/// Waits for changes without reading them.
+#[derive(Debug)]
+pub struct ChangeReceiver {
+    mirror: Mirror,
+    events: watch::Receiver<u64>,
+}
+
+/// A znode as ZooKeeper stores it. Without read permission there is no data, and perhaps no ACL.
+#[derive(Debug)]
+pub struct StoredZnode {
+    pub stat: Stat,
+    pub data: Option<Vec<u8>>,
+    pub acl: Option<Vec<AclEntry>>,
+}
+
+/// Changes the tree. Nobody sees a change before [`Writer::publish`].
+#[derive(Debug)]
+pub struct Writer {
+    pub(super) mirror: Mirror,
+    pub(super) tree: Tree,
+    pub(super) info: ClusterInfo,
+    packing: PackingPolicy,
+}
+
+/// Creates the mirror of a cluster, and its only writer.
+pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Writer, Mirror) {
+    let now = clock::now();
+    let info = ClusterInfo {
+        name: cluster.name.clone(),
+        connect: cluster.mirror_access.connect.to_string(),
+        since: now,
+        environment: cluster.environment.clone(),
+        ..ClusterInfo::default()
+    };
+    let first = Revision::first(info, now).with_thresholds(thresholds);
+    let (tree, info) = (first.tree.clone(), first.info.clone());
+    let (sender, revisions) = watch::channel(Arc::new(first));
+    let shared = Shared {
+        revisions: sender,
+        recorder: OnceLock::new(),
+        publishing: Mutex::default(),
+        journal: Journal::new(limits.journal_events),
+        values: ValueHistory::new(limits.history_mib * 1024 * 1024),
+        reader: Mutex::default(),
+        dirty: Mutex::default(),
+        last_answer: AtomicI64::new(0),
+        scan_ms: AtomicI64::new(-1),
+    };
+    let mirror = Mirror { shared: Arc::new(shared), revisions };
+    (Writer { mirror: mirror.clone(), tree, packing: PackingPolicy::default(), info }, mirror)
+}
+
+impl Mirror {
+    /// The newest revision.
+    pub fn current(&self) -> Arc<Revision> {
+        self.revisions.borrow().clone()
+    }
+
+    /// Waits until a revision satisfies the condition or the time is up, and returns the newest revision in both cases.
+    pub async fn wait_for(&self, timeout: Duration, condition: impl Fn(&Revision) -> bool) -> Arc<Revision> {
+        let mut revisions = self.revisions.clone();
+        let waiting = revisions.wait_for(|revision| condition(revision));
+        match tokio::time::timeout(timeout, waiting).await {
+            Ok(Ok(revision)) => revision.clone(),
+            _ => self.current(),
+        }
+    }
+
+    pub fn journal(&self) -> &Journal {
+        &self.shared.journal
+    }
+
+    /// The earlier values of changed znodes.
+    pub fn values(&self) -> &ValueHistory {
+        &self.shared.values
+    }
+
+    /// The follower's session while it is connected.
+    pub(crate) fn session(&self) -> Option<Session> {
+        self.reader().map(|reader| reader.session.clone())
+    }
+
+    /// Reads from ZooKeeper no faster than the cluster's limits allow. `None` while there is no session.
+    pub(crate) fn reader(&self) -> Option<Arc<Reader>> {
+        self.shared.reader.lock().clone()
+    }
+
+    pub fn stats(&self) -> MirrorStats {
+        let revision = self.current();
+        let last_answer = Timestamp(self.shared.last_answer.load(Ordering::Relaxed));
+        MirrorStats {
+            revision: revision.id,
+            znodes: revision.tree.len(),
+            is_connected: self.session().is_some(),
+            is_live: revision.info.status.allows_actions(),
+            stale_ms: (last_answer.0 != 0).then(|| last_answer.millis_until(clock::now())),
+            scan_ms: self.shared.scan_ms.load(Ordering::Relaxed).try_into().ok(),
+        }
+    }
+
+    pub fn changes(&self) -> ChangeReceiver {
+        ChangeReceiver { mirror: self.clone(), events: self.journal().newest() }
+    }
+
+    pub(super) fn record_answer(&self) {
+        self.shared.last_answer.store(clock::now().0, Ordering::Relaxed);
+    }
+
+    pub(super) fn record_scan(&self, duration: Duration) {
+        let ms = i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
+        self.shared.scan_ms.store(ms, Ordering::Relaxed);
+    }
+
+    /// Reads a znode from ZooKeeper. Errors: [`Error::NoNode`]; [`Error::NoAnswer`] while there is no session.
+    pub async fn read_znode(&self, path: &ZnodePath) -> Result<StoredZnode, Error> {
+        let session = self.session().ok_or(Error::NoAnswer)?;
+        let acl = session.acl(path).await.ok();
+        match session.data(path).await {
+            Ok((data, stat)) => Ok(StoredZnode { stat, data: Some(data), acl }),
+            Err(Error::NoAuth) => {
+                let stat = session.stat(path).await?.ok_or(Error::NoNode)?;
+                Ok(StoredZnode { stat, data: None, acl })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Lets the follower read znodes again whose ACLs have changed, because that fires no watch.
+    pub async fn read_again(&self, paths: Vec<ZnodePath>) {
+        if let Some(session) = self.session() {
+            session.sync().await.ok();
+        }
+        let dirty = self.shared.dirty.lock().clone();
+        paths.into_iter().for_each(|path| dirty.mark(path));
+    }
+
+    /// Whether the revision has this znode, and not another one that was created at the same path.
+    pub fn contains(revision: &Revision, path: &ZnodePath, czxid: Zxid) -> bool {
+        revision.tree.get(path).is_some_and(|znode| znode.stat().czxid == czxid)
+    }
+
+    /// Recognizes locks and queues by these declared recipes from now on.
+    pub fn declare(&self, declarations: &Arc<Declarations>) {
+        self.publish(|newest| {
+            (newest.declarations() != declarations)
+                .then(|| newest.with_declarations(declarations.clone(), clock::now()))
+        });
+    }
+
+    /// Sends each new revision to a recorder. One that is too slow misses some.
+    pub fn record_to(&self, recorder: SyncSender<Arc<Revision>>) {
+        self.shared.recorder.set(recorder).ok();
+    }
+
+    /// Makes the next revision from the newest one, unless `next` returns `None`. Returns the newest revision.
+    fn publish(&self, next: impl FnOnce(&Revision) -> Option<Revision>) -> Arc<Revision> {
+        let _publishing = self.shared.publishing.lock();
+        let newest = self.current();
+        match next(&newest).map(Arc::new) {
+            None => newest,
+            Some(next) => {
+                self.shared.revisions.send_replace(next.clone());
+                if let Some(recorder) = self.shared.recorder.get() {
+                    recorder.try_send(next.clone()).ok();
+                }
+                next
+            }
+        }
+    }
+}
+
+impl ChangeReceiver {
+    /// Waits for a new revision, or also for an event of the journal. Events are recorded before the mirror has read the change.
+    pub async fn changed(&mut self, includes_events: bool) {
+        // Neither can fail, because the mirror keeps the senders.
+        tokio::select! {
+            _ = self.mirror.revisions.changed() => {}
+            _ = self.events.changed(), if includes_events => {}
+        }
+    }
+}
+
+impl Writer {
+    /// Publishes the status if it has changed.
+    pub(super) fn set_status(&mut self, status: ClusterStatus, error: Option<String>) {
+        if self.info.status == status && self.info.error == error {
+            return;
+        }
+        if self.info.status != status {
+            self.info.since = clock::now();
+            let note = match &error {
+                Some(error) => format!("{}: {error}", describe_status(status)),
+                None => describe_status(status).to_owned(),
+            };
+            self.mirror.journal().record(EventKind::Status, None, note);
+        }
+        self.info.status = status;
+        self.info.error = error;
+        self.publish();
+    }
+
+    pub(super) fn set_reader(
+        &mut self,
+        reader: &Arc<Reader>,
+        dirty: &Arc<DirtyPaths>,
+        server_version: Option<String>,
+    ) {
+        self.info.session = Some(reader.session.id());
+        self.info.server_version = server_version;
+        *self.mirror.shared.reader.lock() = Some(reader.clone());
+        *self.mirror.shared.dirty.lock() = dirty.clone();
+    }
+
+    pub(super) fn clear_session(&mut self) {
+        self.info.session = None;
+        *self.mirror.shared.reader.lock() = None;
+    }
+
+    /// Publishes the tree and the status as the next revision.
+    pub(super) fn publish(&mut self) {
+        if self.packing.is_due(self.tree.len()) {
+            self.tree = self.tree.repacked();
+        }
+        let (tree, info) = (self.tree.clone(), self.info.clone());
+        self.mirror.shared.values.record(&self.mirror.current().tree, &tree);
+        let published = self.mirror.publish(|newest| Some(newest.next(tree, info, clock::now())));
+        self.info.znodes = published.info.znodes;
+    }
+
+    pub(super) fn publish_session_report(&self, report: Arc<SessionReport>) {
+        self.mirror.publish(|newest| {
+            (*newest.session_report != *report).then(|| newest.with_session_report(report, clock::now()))
+        });
+    }
+
+    /// Publishes what changes with time alone, such as rates.
+    pub(super) fn tick(&self) {
+        self.mirror.publish(|newest| newest.tick(clock::now()));
+    }
+}
+
+/// Decides when a tree that has shrunk is packed, which costs time but frees memory.
+#[derive(Debug, Default)]
+struct PackingPolicy {
+    /// The largest size of the tree since it was packed.
+    max_znodes: u64,
+}
+
+impl PackingPolicy {
+    /// Smaller trees are not worth packing.
+    const MIN_ZNODES: u64 = 50_000;
+    const SHRINK_FACTOR: u64 = 4;
+
+    fn is_due(&mut self, znodes: u64) -> bool {
+        let due = self.max_znodes >= Self::MIN_ZNODES && znodes < self.max_znodes / Self::SHRINK_FACTOR;
+        self.max_znodes = if due { znodes } else { self.max_znodes.max(znodes) };
+        due
+    }
+}
+
+fn describe_status(status: ClusterStatus) -> &'static str {
+    match status {
+        ClusterStatus::Connecting => "connecting",
+        ClusterStatus::Scanning => "scanning",
+        ClusterStatus::Live => "live",
+        ClusterStatus::Stale => "stale",
+        ClusterStatus::ReadOnly => "the server is read-only",
+        ClusterStatus::Failed => "failed",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tree_is_packed_after_it_shrank_to_a_quarter() {
+        let mut packing = PackingPolicy::default();
+        let due = [10, 1, 400_000, 100_000, 99_999, 99_999, 30_000, 24_999, 24_998, 6_000, 1]
+            .map(|znodes| packing.is_due(znodes));
+        assert_eq!(
+            due,
+            [false, false, false, false, true, false, false, false, true, false, false],
+            "small trees are never packed, large ones once for each time they shrink"
+        );
+    }
+}

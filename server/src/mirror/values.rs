@@ -1,0 +1,154 @@
+//! The earlier values of changed znodes, the newest ones within a memory limit.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use zooscope_model::{Difference, Record, Tree, Znode, diff};
+use zooscope_protocol::{Stat, ZnodePath};
+
+/// Records the value that each change replaces, and the last value of a changed znode that is deleted. Changes that follow each other
+/// faster than the mirror reads are missed.
+#[derive(Debug)]
+pub struct ValueHistory {
+    max_bytes: usize,
+    values: Mutex<Values>,
+}
+
+#[derive(Debug, Default)]
+struct Values {
+    by_path: HashMap<ZnodePath, VecDeque<EarlierValue>>,
+    /// The path of each value, the oldest value first.
+    oldest: VecDeque<ZnodePath>,
+    bytes: usize,
+}
+
+/// A value that was replaced or deleted. Only the beginning of long data is known, see [`Tree::DATA_BYTES`].
+#[derive(Debug, Clone)]
+pub struct EarlierValue {
+    pub stat: Stat,
+    pub data: Arc<[u8]>,
+}
+
+impl EarlierValue {
+    /// What a value takes in addition to its path and data, rounded up.
+    const OVERHEAD_BYTES: usize = 256;
+
+    fn bytes(&self, path: &ZnodePath) -> usize {
+        Self::OVERHEAD_BYTES + 2 * path.as_str().len() + self.data.len()
+    }
+}
+
+impl ValueHistory {
+    pub(super) fn new(max_bytes: usize) -> Self {
+        Self { max_bytes, values: Mutex::default() }
+    }
+
+    /// Records the values that differ between two trees.
+    pub(super) fn record(&self, before: &Tree, after: &Tree) {
+        if self.max_bytes == 0 || before.is_same(after) {
+            return;
+        }
+        for Difference { path, .. } in diff(before, after) {
+            let Some(old) = before.get(&path).map(Znode::record).filter(|old| old.readable) else { continue };
+            let mut values = self.values.lock();
+            let is_needed = match after.get(&path) {
+                // Another znode may have been created at the same path.
+                Some(new) => old.stat.czxid == new.stat().czxid && old.stat.version != new.stat().version,
+                None => values.by_path.contains_key(&path),
+            };
+            if is_needed {
+                let Record { stat, data, .. } = old.clone();
+                values.add(path, EarlierValue { stat, data }, self.max_bytes);
+            }
+        }
+    }
+
+    /// The earlier values of a znode, the newest first.
+    pub fn of(&self, path: &ZnodePath) -> Vec<EarlierValue> {
+        let values = self.values.lock();
+        values.by_path.get(path).map(|values| values.iter().rev().cloned().collect()).unwrap_or_default()
+    }
+}
+
+impl Values {
+    fn add(&mut self, path: ZnodePath, value: EarlierValue, max_bytes: usize) {
+        self.bytes += value.bytes(&path);
+        self.by_path.entry(path.clone()).or_default().push_back(value);
+        self.oldest.push_back(path);
+        while self.bytes > max_bytes
+            && let Some(path) = self.oldest.pop_front()
+        {
+            let Some(values) = self.by_path.get_mut(&path) else { continue };
+            if let Some(value) = values.pop_front() {
+                self.bytes -= value.bytes(&path);
+            }
+            if values.is_empty() {
+                self.by_path.remove(&path);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::Zxid;
+
+    use super::*;
+
+    fn path(path: &str) -> ZnodePath {
+        ZnodePath::parse(path).unwrap()
+    }
+
+    fn with(tree: &Tree, at: &str, czxid: i64, version: i32, data: &[u8]) -> Tree {
+        let mut tree = tree.clone();
+        let stat = Stat { czxid: Zxid(czxid), version, ..Stat::default() };
+        tree.put(&path(at), Record { stat, data: Arc::from(data), readable: true });
+        tree
+    }
+
+    fn versions(history: &ValueHistory, at: &str) -> Vec<i32> {
+        history.of(&path(at)).iter().map(|value| value.stat.version).collect()
+    }
+
+    #[test]
+    fn only_replaced_data_is_recorded() {
+        let history = ValueHistory::new(10_000);
+        let first = with(&Tree::default(), "/a", 1, 0, b"one");
+        let second = with(&first, "/a", 1, 1, b"two");
+        let third = with(&second, "/a", 1, 4, b"three");
+        let recreated = with(&third, "/a", 9, 0, b"new");
+        history.record(&Tree::default(), &first);
+        for (before, after) in [(&first, &second), (&second, &third), (&third, &recreated)] {
+            history.record(before, after);
+        }
+        assert_eq!(versions(&history, "/a"), [1, 0], "the newest first, without the deleted znode");
+        assert_eq!(&*history.of(&path("/a"))[0].data, b"two");
+    }
+
+    #[test]
+    fn last_value_is_recorded_if_znode_was_changed() {
+        let history = ValueHistory::new(10_000);
+        let first = with(&with(&Tree::default(), "/a", 1, 0, b"one"), "/b", 2, 0, b"one");
+        let second = with(&first, "/a", 1, 1, b"two");
+        history.record(&first, &second);
+        history.record(&second, &Tree::default());
+        assert_eq!(versions(&history, "/a"), [1, 0]);
+        assert_eq!(versions(&history, "/b"), [0; 0], "it never changed");
+    }
+
+    #[test]
+    fn oldest_values_are_dropped_first() {
+        let history = ValueHistory::new(3 * 1_500);
+        let mut tree = with(&with(&Tree::default(), "/a", 1, 0, &[0; 1_000]), "/b", 2, 0, &[0; 1_000]);
+        for version in 1..6 {
+            let at = if version == 1 { "/a" } else { "/b" };
+            let next = with(&tree, at, if version == 1 { 1 } else { 2 }, version, &[0; 1_000]);
+            history.record(&tree, &next);
+            tree = next;
+        }
+        assert_eq!(versions(&history, "/a"), [0; 0]);
+        assert_eq!(versions(&history, "/b"), [4, 3, 2]);
+        assert!(history.values.lock().bytes <= 3 * 1_500);
+    }
+}

@@ -1,0 +1,270 @@
+//! Records who held and awaited each lock, so that the console can show any moment of the last days.
+//!
+//! One thread for each cluster writes the differences between successive revisions to SQLite files in `history/CLUSTER`. Each file
+//! describes its whole period, because it begins with a copy of everything that existed. So the oldest files can be deleted.
+
+mod contention;
+mod file;
+mod incidents;
+mod monitor;
+mod periods;
+mod reader;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod timeline;
+mod writer;
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use zooscope_model::Revision;
+use zooscope_protocol::history::{RecordedPeriod, RecordingGap};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timestamp, ZnodePath};
+
+use self::periods::{Periods, RecordedFile, folder_bytes, remove_files};
+use self::writer::Writer;
+use crate::config::{self, Config};
+use crate::mirror::Mirror;
+use crate::session_info::Demand;
+use crate::{clock, telemetry};
+
+pub use contention::ContentionQuery;
+pub use incidents::IncidentRecord;
+pub use monitor::Monitor;
+pub use reader::Direction;
+pub use timeline::LockRecords;
+
+/// Revisions that wait to be recorded. If there are more, they are dropped and leave a gap.
+const MAX_QUEUED: usize = 1_024;
+const MAX_READERS: usize = 2;
+
+/// The recording of one cluster.
+#[derive(Debug, Clone)]
+pub struct Recorder(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    folder: PathBuf,
+    limits: config::History,
+    periods: Mutex<Periods>,
+    readers: Arc<Semaphore>,
+    /// The moments that were last read.
+    moments: Mutex<VecDeque<Arc<Revision>>>,
+}
+
+impl Shared {
+    /// Deletes old files. Returns whether the disk has room for new ones.
+    fn make_room(&self, now: Timestamp) -> bool {
+        self.periods.lock().make_room(&self.folder, self.limits, now)
+    }
+}
+
+impl Recorder {
+    /// Records the revisions of a mirror from now on, unless the configuration disables it.
+    pub fn start(
+        config: &Config,
+        mirror: &Mirror,
+        session_info: &Demand,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Self {
+        let folder = config.data_dir.join("history").join(&mirror.current().info.name);
+        let periods = if config.history.keep_days > 0 {
+            Periods::load(&folder)
+        } else {
+            remove_files(&folder);
+            Periods::default()
+        };
+        let shared = Arc::new(Shared {
+            periods: Mutex::new(periods),
+            folder,
+            limits: config.history,
+            readers: Arc::new(Semaphore::new(MAX_READERS)),
+            moments: Mutex::default(),
+        });
+        if config.history.keep_days > 0 {
+            let (sender, revisions) = sync_channel(MAX_QUEUED);
+            let masks = config.audit.masks.clone();
+            let writer = Writer::new(shared.clone(), mirror.clone(), session_info.clone(), masks, revisions);
+            mirror.record_to(sender);
+            let stop = stop.clone();
+            tasks.spawn_blocking(move || writer.run(&stop));
+        }
+        Self(shared)
+    }
+
+    /// What is recorded, apart from the gaps.
+    pub fn period(&self) -> RecordedPeriod {
+        let periods = self.0.periods.lock();
+        RecordedPeriod {
+            since: periods.files.iter().map(|file| file.since).min(),
+            bytes: folder_bytes(&self.0.folder),
+            dropped: periods.dropped,
+            gaps: periods.gaps(),
+        }
+    }
+
+    /// The revision at a time. It has the thresholds of the newest one.
+    pub async fn revision_at(&self, at: Timestamp, newest: &Revision) -> Result<Arc<Revision>, Refusal> {
+        const MAX_CACHED: usize = 4;
+        let file = self.file_at(at).await?;
+        let known = self.0.moments.lock().iter().find(|revision| revision.at == at).cloned();
+        if let Some(known) = known {
+            return Ok(known);
+        }
+        let gap = self.gap_at(at);
+        // The next file may begin before this time.
+        let is_final = gap.as_ref().map_or(file.until >= at, |gap| gap.until.is_some());
+        let info = ClusterInfo {
+            status: if gap.is_some() { ClusterStatus::Stale } else { ClusterStatus::Live },
+            since: gap.as_ref().map_or(file.since, |gap| gap.since),
+            error: gap.map(|gap| gap.cause),
+            server_version: None,
+            session: None,
+            expected: 0,
+            ..newest.info.clone()
+        };
+        let thresholds = *newest.thresholds;
+        let revision = self.read(move || {
+            let moment = reader::read_moment(&file.path, at)?;
+            Ok(Arc::new(Revision::recorded(info, at, moment).with_thresholds(thresholds)))
+        });
+        let revision = revision.await?;
+        if is_final {
+            let mut moments = self.0.moments.lock();
+            moments.truncate(MAX_CACHED - 1);
+            moments.push_front(revision.clone());
+        }
+        Ok(revision)
+    }
+
+    /// The time of the nearest change of a lock. `is_visible` tells which znodes count.
+    pub async fn nearest_change(
+        &self,
+        from: Timestamp,
+        direction: Direction,
+        lock: Option<ZnodePath>,
+        is_visible: impl Fn(&ZnodePath) -> bool + Send + 'static,
+    ) -> Result<Option<Timestamp>, Refusal> {
+        let mut files = self.0.periods.lock().files.clone();
+        match direction {
+            Direction::Next => files.retain(|file| file.until > from),
+            Direction::Previous => {
+                files.retain(|file| file.since < from);
+                files.reverse();
+            }
+        }
+        self.read(move || {
+            for file in &files {
+                let change = reader::nearest_change(&file.path, from, direction, lock.as_ref(), &is_visible)?;
+                if change.is_some() {
+                    return Ok(change);
+                }
+            }
+            Ok(None)
+        })
+        .await
+    }
+
+    /// The records of a lock in a range of time.
+    pub async fn lock_records(
+        &self,
+        lock: ZnodePath,
+        from: Timestamp,
+        to: Timestamp,
+    ) -> Result<LockRecords, Refusal> {
+        const MAX_CONTENDERS: usize = 100_000;
+        let (files, gaps) = {
+            let periods = self.0.periods.lock();
+            (periods.files.clone(), periods.gaps())
+        };
+        let records = self.read(move || {
+            let mut records = LockRecords::new(lock.clone(), from, to, gaps);
+            let mut until = from;
+            for file in files.iter().filter(|file| file.until >= from) {
+                if file.since >= to && !records.has_open() {
+                    break;
+                }
+                let (contenders, moment) = reader::read_lock(&file.path, &lock, (from, to))?;
+                records.add(contenders, moment, until);
+                if records.contender_count() > MAX_CONTENDERS {
+                    return Ok(None);
+                }
+                until = file.until;
+            }
+            Ok(Some(records))
+        });
+        let too_many = "too many clients in this time; choose a shorter one";
+        records.await?.ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))
+    }
+
+    /// The file that describes a time. Changes of the last second may not be written yet.
+    async fn file_at(&self, at: Timestamp) -> Result<RecordedFile, Refusal> {
+        const POLL_INTERVAL: Duration = Duration::from_millis(50);
+        const MAX_POLLS: usize = 60;
+        if at > clock::now() {
+            return Err(Refusal::new(RefusalCode::BadRequest, "`at` is in the future"));
+        }
+        let is_written = || {
+            let periods = self.0.periods.lock();
+            periods.open_gap.is_some() || periods.files.last().is_none_or(|file| file.until >= at)
+        };
+        for _ in 0..MAX_POLLS {
+            if is_written() {
+                break;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        if !is_written() {
+            return Err(Refusal::new(RefusalCode::Busy, "this moment is not recorded yet; try again"));
+        }
+        let periods = self.0.periods.lock();
+        periods.file_at(at).cloned().ok_or_else(|| {
+            let detail = match periods.files.first() {
+                Some(first) => format!("nothing was recorded before {:#}", first.since),
+                None if self.0.limits.keep_days == 0 => {
+                    "nothing is recorded, because `history.keep_days` is 0 in the configuration".to_owned()
+                }
+                None => "nothing has been recorded yet; try again in a moment".to_owned(),
+            };
+            Refusal::new(RefusalCode::BeforeHistory, detail)
+        })
+    }
+
+    fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
+        self.gaps(at, Timestamp(at.0 + 1)).pop()
+    }
+
+    /// The times without a recording in a range, the oldest first.
+    pub fn gaps(&self, from: Timestamp, to: Timestamp) -> Vec<RecordingGap> {
+        let mut gaps = self.0.periods.lock().gaps();
+        gaps.retain(|gap| gap.since < to && gap.until.is_none_or(|until| from < until));
+        gaps
+    }
+
+    async fn read<T: Send + 'static>(
+        &self,
+        query: impl FnOnce() -> rusqlite::Result<T> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let failed = |error: &dyn std::error::Error| {
+            tracing::error!(error = %telemetry::error_chain(error), "cannot read the recording");
+            let detail = "the recording of this time cannot be read; see the server's log";
+            Refusal::new(RefusalCode::Internal, detail)
+        };
+        let permit = self.0.readers.clone().acquire_owned().await.map_err(|error| failed(&error))?;
+        let result = tokio::task::spawn_blocking(move || {
+            // The query continues after its caller is cancelled, so it owns the permit.
+            let _permit = permit;
+            query()
+        });
+        result.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+    }
+}

@@ -1,0 +1,351 @@
+//! How long clients were blocked at each lock, by time.
+//!
+//! Once a second, each waiter adds the time since the last sample. Only the locks and sessions with the longest waits are stored.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::time::{Duration, Instant};
+
+use rusqlite::{Connection, Transaction, params};
+use zooscope_model::{Revision, views};
+use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow};
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
+
+use super::summary::KEEP_MS;
+
+const MINUTE_MS: i64 = 60_000;
+const HOUR_MS: i64 = 60 * MINUTE_MS;
+
+/// The widths of the columns, and how long they are kept.
+const COLUMNS: [(i64, i64); 3] = [(MINUTE_MS, 24 * HOUR_MS), (10 * MINUTE_MS, KEEP_MS), (HOUR_MS, KEEP_MS)];
+/// A map with more columns has wider ones.
+const MAX_MAP_COLUMNS: i64 = 200;
+
+/// The limits of a column.
+const MAX_LOCKS: usize = 100;
+const MAX_SESSIONS_PER_LOCK: usize = 5;
+/// Limits the memory between two saves.
+const MAX_WAITS: usize = 100_000;
+/// The console was suspended or overloaded if the last sample is older.
+const MAX_SAMPLE: Duration = Duration::from_secs(5);
+/// The sum of all sessions of a lock that have no row.
+const OTHER_SESSIONS: i64 = 0;
+
+/// The waits since the last save, in milliseconds by lock and session.
+#[derive(Debug, Default)]
+pub(super) struct BlockedTime {
+    sampled_at: Option<Instant>,
+    waits: HashMap<(ZnodePath, i64), u64>,
+}
+
+/// How long a session waited for a lock.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Wait {
+    lock: ZnodePath,
+    session: i64,
+    /// The host of the client.
+    client: Option<String>,
+    blocked_ms: u64,
+}
+
+/// A part of the contention map.
+#[derive(Debug, Clone, Copy)]
+pub struct ContentionQuery {
+    pub from: Timestamp,
+    pub to: Timestamp,
+    pub by: ContentionBy,
+    pub limit: usize,
+}
+
+impl BlockedTime {
+    pub(super) fn sample(&mut self, revision: &Revision, now: Instant) {
+        let Some(last) = self.sampled_at.replace(now) else { return };
+        let elapsed = now.duration_since(last).min(MAX_SAMPLE);
+        let elapsed = u64::try_from(elapsed.as_millis()).unwrap_or_default();
+        for lock in views::contended_locks(revision) {
+            for session in views::waiting_sessions(revision, lock) {
+                let mut key = (lock.clone(), session.map_or(OTHER_SESSIONS, |session| session.0));
+                if self.waits.len() >= MAX_WAITS && !self.waits.contains_key(&key) {
+                    key.1 = OTHER_SESSIONS;
+                }
+                *self.waits.entry(key).or_default() += elapsed;
+            }
+        }
+    }
+
+    /// The waits until the next sample are unknown.
+    pub(super) fn pause(&mut self) {
+        self.sampled_at = None;
+    }
+
+    /// Returns the longest waits, and starts again.
+    pub(super) fn take(&mut self, revision: &Revision) -> Vec<Wait> {
+        let waits = std::mem::take(&mut self.waits).into_iter();
+        let wait = |((lock, session), blocked_ms)| Wait { lock, session, client: None, blocked_ms };
+        let mut waits = longest(waits.map(wait).collect());
+        for wait in &mut waits {
+            let address = revision.session_report.client_address(SessionId(wait.session));
+            wait.client = address.map(|address| host(address).to_owned());
+        }
+        waits
+    }
+}
+
+/// An address without its port, which changes with each connection.
+fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+/// The locks with the longest waits, and for each the sessions with the longest waits and the sum of the others.
+fn longest(waits: Vec<Wait>) -> Vec<Wait> {
+    let sum = |waits: &[Wait]| waits.iter().map(|wait| wait.blocked_ms).sum::<u64>();
+    let mut by_lock: HashMap<ZnodePath, Vec<Wait>> = HashMap::new();
+    for wait in waits {
+        by_lock.entry(wait.lock.clone()).or_default().push(wait);
+    }
+    let mut locks: Vec<(ZnodePath, Vec<Wait>)> = by_lock.into_iter().collect();
+    locks.sort_by_cached_key(|(lock, waits)| (Reverse(sum(waits)), lock.clone()));
+    locks.truncate(MAX_LOCKS);
+    let of_lock = |(lock, mut waits): (ZnodePath, Vec<Wait>)| {
+        waits.sort_by_key(|wait| (wait.session == OTHER_SESSIONS, Reverse(wait.blocked_ms), wait.session));
+        let others = waits.split_off(waits.len().min(MAX_SESSIONS_PER_LOCK));
+        if !others.is_empty() {
+            waits.push(Wait { lock, session: OTHER_SESSIONS, client: None, blocked_ms: sum(&others) });
+        }
+        waits
+    };
+    locks.into_iter().flat_map(of_lock).collect()
+}
+
+/// Adds waits to the columns of a time.
+pub(super) fn save(transaction: &Transaction<'_>, waits: &[Wait], at: Timestamp) -> rusqlite::Result<()> {
+    for (width, keep) in COLUMNS {
+        let start = at.0 - at.0.rem_euclid(width);
+        let newest = "SELECT max(start) FROM wait WHERE width = ?";
+        let newest: Option<i64> = transaction.query_row(newest, [width], |row| row.get(0))?;
+        if let Some(ended) = newest.filter(|newest| *newest < start) {
+            trim_column(transaction, width, ended)?;
+            let old = "DELETE FROM wait WHERE width = ? AND start < ?";
+            if transaction.execute(old, [width, at.0 - keep])? > 0 && width == HOUR_MS {
+                transaction.execute("DELETE FROM place WHERE id NOT IN (SELECT place FROM wait)", [])?;
+            }
+        }
+        insert(transaction, width, start, waits)?;
+    }
+    Ok(())
+}
+
+fn insert(transaction: &Transaction<'_>, width: i64, start: i64, waits: &[Wait]) -> rusqlite::Result<()> {
+    let place = "INSERT INTO place (path) VALUES (?) ON CONFLICT (path) DO UPDATE SET path = excluded.path RETURNING id";
+    let mut place = transaction.prepare_cached(place)?;
+    let add = "INSERT INTO wait (width, start, place, session, client, blocked_ms) VALUES (?, ?, ?, ?, ?, ?)
+               ON CONFLICT DO UPDATE SET client = coalesce(excluded.client, client), blocked_ms = blocked_ms + excluded.blocked_ms";
+    let mut add = transaction.prepare_cached(add)?;
+    for Wait { lock, session, client, blocked_ms } in waits {
+        let place: i64 = place.query_row([lock.as_str()], |row| row.get(0))?;
+        add.execute(params![width, start, place, session, client, blocked_ms.cast_signed()])?;
+    }
+    Ok(())
+}
+
+/// Applies the limits to a column that is complete. Each save may have added other locks and sessions.
+fn trim_column(transaction: &Transaction<'_>, width: i64, start: i64) -> rusqlite::Result<()> {
+    let sql = "SELECT path, session, client, blocked_ms FROM wait JOIN place ON place.id = wait.place WHERE width = ? AND start = ?";
+    let mut statement = transaction.prepare_cached(sql)?;
+    let waits = statement.query_map([width, start], |row| {
+        let path: String = row.get(0)?;
+        Ok(Wait {
+            lock: ZnodePath::parse(&path).unwrap_or_default(),
+            session: row.get(1)?,
+            client: row.get(2)?,
+            blocked_ms: row.get::<_, i64>(3)?.cast_unsigned(),
+        })
+    })?;
+    let waits: Vec<Wait> = waits.collect::<Result<_, _>>()?;
+    let kept = longest(waits.clone());
+    if kept.len() < waits.len() {
+        transaction.execute("DELETE FROM wait WHERE width = ? AND start = ?", [width, start])?;
+        insert(transaction, width, start, &kept)?;
+    }
+    Ok(())
+}
+
+/// The map without hidden locks.
+pub(super) fn contention_map(
+    connection: &Connection,
+    query: &ContentionQuery,
+    now: Timestamp,
+    is_visible: impl Fn(&ZnodePath) -> bool,
+) -> rusqlite::Result<ContentionMap> {
+    let to = query.to.min(now).0;
+    let from = query.from.0.max(now.0 - KEEP_MS).min(to);
+    let fits = |(width, keep): &&(i64, i64)| (to - from) / width <= MAX_MAP_COLUMNS && from >= now.0 - keep;
+    let width = COLUMNS.iter().find(fits).map_or(HOUR_MS, |(width, _)| *width);
+    let (from, to) = (from - from.rem_euclid(width), to + (-to).rem_euclid(width));
+    let count = usize::try_from((to - from) / width).unwrap_or_default();
+
+    let mut total = vec![0; count];
+    let mut rows: HashMap<String, Vec<(usize, u64)>> = HashMap::new();
+    // Hidden locks are `None`.
+    let mut locks: HashMap<i64, Option<String>> = HashMap::new();
+    let sql = "SELECT start, place, session, client, blocked_ms FROM wait WHERE width = ? AND start >= ? AND start < ?";
+    let mut statement = connection.prepare_cached(sql)?;
+    let mut found = statement.query([width, from, to])?;
+    while let Some(row) = found.next()? {
+        let lock = match locks.entry(row.get(1)?) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => {
+                let path = place_path(connection, *unknown.key())?;
+                unknown.insert(path.filter(&is_visible).map(|path| path.to_string()))
+            }
+        };
+        let column = usize::try_from((row.get::<_, i64>(0)? - from) / width).unwrap_or(usize::MAX);
+        let (Some(lock), Some(sum)) = (lock, total.get_mut(column)) else { continue };
+        let blocked_ms = row.get::<_, i64>(4)?.cast_unsigned();
+        *sum += blocked_ms;
+        let session: i64 = row.get(2)?;
+        let name = match query.by {
+            ContentionBy::Lock => Some(lock.clone()),
+            ContentionBy::Client => row.get(3)?,
+            ContentionBy::Session => (session != OTHER_SESSIONS).then(|| SessionId(session).to_string()),
+        };
+        if let Some(name) = name {
+            rows.entry(name).or_default().push((column, blocked_ms));
+        }
+    }
+
+    let sum = |waits: &[(usize, u64)]| waits.iter().map(|(_, blocked_ms)| blocked_ms).sum::<u64>();
+    let mut rows: Vec<(String, Vec<(usize, u64)>)> = rows.into_iter().collect();
+    rows.sort_by_cached_key(|(name, waits)| (Reverse(sum(waits)), name.clone()));
+    let left_out = u32::try_from(rows.len().saturating_sub(query.limit)).unwrap_or(u32::MAX);
+    rows.truncate(query.limit);
+    let rows = rows.into_iter().map(|(name, waits)| {
+        let mut columns = vec![0; count];
+        waits.iter().for_each(|(column, blocked_ms)| columns[*column] += blocked_ms);
+        ContentionRow { name, blocked_ms: sum(&waits), columns }
+    });
+    Ok(ContentionMap {
+        from: Timestamp(from),
+        to: Timestamp(to),
+        column_ms: width.cast_unsigned(),
+        total,
+        rows: rows.collect(),
+        left_out,
+        gaps: Vec::new(),
+    })
+}
+
+fn place_path(connection: &Connection, place: i64) -> rusqlite::Result<Option<ZnodePath>> {
+    let mut statement = connection.prepare_cached("SELECT path FROM place WHERE id = ?")?;
+    let paths = statement.query_map([place], |row| row.get::<_, String>(0))?;
+    let paths: Vec<String> = paths.collect::<Result<_, _>>()?;
+    Ok(paths.first().and_then(|path| ZnodePath::parse(path).ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_model::{Record, Tree};
+    use zooscope_protocol::{ClusterInfo, ClusterStatus, Stat};
+
+    use super::super::summary::SummaryDatabase;
+    use super::*;
+
+    /// A multiple of all widths.
+    const START: i64 = 500_000 * HOUR_MS;
+
+    fn wait(lock: &str, session: i64, blocked_ms: u64) -> Wait {
+        let client = (session % 2 == 1).then(|| "10.0.0.1".to_owned());
+        Wait { lock: ZnodePath::parse(lock).unwrap(), session, client, blocked_ms }
+    }
+
+    fn database() -> (tempfile::TempDir, SummaryDatabase) {
+        let folder = tempfile::tempdir().unwrap();
+        let database = SummaryDatabase::open(folder.path(), "test").unwrap();
+        (folder, database)
+    }
+
+    fn map(database: &SummaryDatabase, hours: i64, by: ContentionBy, hidden: &str) -> ContentionMap {
+        let (from, to) = (Timestamp(START), Timestamp(START + hours * HOUR_MS));
+        let query = ContentionQuery { from, to, by, limit: 2 };
+        let is_visible = |path: &ZnodePath| path.as_str() != hidden;
+        database.read(|connection| contention_map(connection, &query, to, is_visible)).unwrap()
+    }
+
+    fn rows(map: &ContentionMap) -> Vec<(&str, u64)> {
+        map.rows.iter().map(|row| (row.name.as_str(), row.blocked_ms)).collect()
+    }
+
+    #[test]
+    fn waiters_are_blocked_between_samples() {
+        let mut tree = Tree::default();
+        tree.put(&ZnodePath::parse("/l").unwrap(), Record::default());
+        for session in 1..4 {
+            let path = ZnodePath::parse(&format!("/l/{session:032x}__lock__{session:010}")).unwrap();
+            let stat = Stat { ephemeral_owner: session, ..Stat::default() };
+            tree.put(&path, Record { stat, ..Record::default() });
+        }
+        let info = ClusterInfo { status: ClusterStatus::Live, ..ClusterInfo::default() };
+        let revision = Revision::first(info.clone(), Timestamp(0)).next(tree, info, Timestamp(1));
+        let (mut blocked, start) = (BlockedTime::default(), Instant::now());
+        for second in 0..3 {
+            blocked.sample(&revision, start + Duration::from_secs(second));
+        }
+        blocked.pause();
+        blocked.sample(&revision, start + Duration::from_secs(100));
+        blocked.sample(&revision, start + Duration::from_secs(200));
+        let waits = blocked.take(&revision);
+        let waits: Vec<_> = waits.iter().map(|wait| (wait.session, wait.blocked_ms)).collect();
+        assert_eq!(waits, [(2, 7_000), (3, 7_000)], "two seconds, and at most five of the long pause");
+        assert_eq!(blocked.take(&revision), []);
+    }
+
+    #[test]
+    fn hidden_locks_are_left_out_before_totals() {
+        let (_folder, database) = database();
+        let waits = [wait("/a", 1, 10), wait("/a", 2, 20), wait("/b", 1, 5), wait("/c", 3, 1)];
+        for minute in [0, 1, 70] {
+            let at = Timestamp(START + minute * MINUTE_MS + 30_000);
+            assert!(database.write(|transaction| save(transaction, &waits, at)));
+        }
+        let all = map(&database, 1, ContentionBy::Lock, "");
+        assert_eq!((all.column_ms, all.total.len(), &all.total[..3]), (60_000, 60, &[36, 36, 0][..]));
+        assert_eq!((rows(&all), all.left_out), (vec![("/a", 60), ("/b", 10)], 1));
+        assert_eq!(all.rows[0].columns[..3], [30, 30, 0]);
+        let visible = map(&database, 1, ContentionBy::Lock, "/a");
+        assert_eq!((rows(&visible), visible.left_out), (vec![("/b", 10), ("/c", 2)], 0));
+        assert_eq!(visible.total[..3], [6, 6, 0]);
+        let day = map(&database, 24, ContentionBy::Session, "/c");
+        assert_eq!((day.column_ms, day.total[0], day.total[7]), (600_000, 70, 35));
+        assert_eq!(rows(&day), [("0x0000000000000002", 60), ("0x0000000000000001", 45)]);
+        let week = map(&database, 7 * 24, ContentionBy::Client, "");
+        assert_eq!((week.column_ms, week.total[..2].to_vec()), (3_600_000, vec![72, 36]));
+        assert_eq!(rows(&week), [("10.0.0.1", 48)], "the address of session 2 is unknown");
+    }
+
+    #[test]
+    fn column_keeps_the_longest_waits_when_it_ends() {
+        let (_folder, database) = database();
+        for chunk in 0..4 {
+            let sessions = (1..4).map(|session| wait("/a", chunk * 10 + session, 10));
+            let locks = (0..60).map(|lock| wait(&format!("/l/{chunk}-{lock}"), 1, 1));
+            let waits: Vec<Wait> = sessions.chain(locks).collect();
+            let at = Timestamp(START + chunk * 10_000);
+            assert!(database.write(|transaction| save(transaction, &longest(waits), at)));
+        }
+        let count = |connection: &Connection| {
+            let sql = "SELECT count(*), count(DISTINCT place), sum(blocked_ms) FROM wait WHERE width = 60000 AND start = ?";
+            connection.query_row(sql, [START], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))
+        };
+        let before: (i64, i64, i64) = database.read(count).unwrap();
+        assert_eq!(before, (252, 241, 360));
+        let next = Timestamp(START + MINUTE_MS);
+        assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 1)], next)));
+        let after: (i64, i64, i64) = database.read(count).unwrap();
+        assert_eq!(
+            after,
+            (105, 100, 219),
+            "100 locks, and at one of them five sessions and the sum of the others"
+        );
+    }
+}

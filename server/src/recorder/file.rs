@@ -1,0 +1,309 @@
+//! A file of the recording: its tables, and how they are written.
+//!
+//! A row of `znode` describes a znode from `since` until `until`. If its data changes, a new row begins. Indexes would double the writes,
+//! so there are none.
+
+use std::collections::HashMap;
+use std::path::Path;
+
+use rusqlite::{Connection, OptionalExtension as _, params};
+use serde::Serialize;
+use zooscope_model::{RecordedZnode, ZnodeChange};
+use zooscope_protocol::history::{ContenderEnd, RecordingGap};
+use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
+
+use crate::storage::{FileError, open_database, private_file};
+
+pub(super) const SCHEMA_VERSION: i64 = 1;
+
+/// The values of `cause` in `znode`, from 0.
+pub(super) const ENDS: [ContenderEnd; 3] =
+    [ContenderEnd::Released, ContenderEnd::SessionEnded, ContenderEnd::ConsoleAction];
+
+/// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
+const SCHEMA: &str = "
+CREATE TABLE period (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT) STRICT;
+CREATE TABLE gap (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT NOT NULL) STRICT;
+CREATE TABLE declaration (since INTEGER NOT NULL, recipes TEXT NOT NULL) STRICT;
+CREATE TABLE client (session INTEGER PRIMARY KEY, address TEXT NOT NULL) STRICT;
+CREATE TABLE value (id INTEGER PRIMARY KEY, value BLOB NOT NULL UNIQUE) STRICT;
+CREATE TABLE queue_sample (queue INTEGER NOT NULL, at INTEGER NOT NULL, sample TEXT) STRICT;
+CREATE TABLE znode (
+    id INTEGER PRIMARY KEY, directory INTEGER NOT NULL, name TEXT NOT NULL, lock INTEGER, recipe INTEGER, content INTEGER,
+    readable INTEGER NOT NULL, session INTEGER NOT NULL, czxid INTEGER NOT NULL, ctime INTEGER NOT NULL, mtime INTEGER NOT NULL,
+    version INTEGER NOT NULL, cversion INTEGER NOT NULL, children INTEGER NOT NULL, since INTEGER NOT NULL, until INTEGER,
+    acquired INTEGER, held_since INTEGER, stalled_since INTEGER, observed INTEGER NOT NULL, cause INTEGER
+) STRICT;
+";
+
+/// A file that is being written. All writes since the last commit are one transaction.
+#[derive(Debug)]
+pub(super) struct RecordingFile {
+    connection: Connection,
+    /// The rows of the znodes that exist now.
+    rows: HashMap<ZnodePath, ZnodeRow>,
+    /// When the period was last written.
+    written_until: Timestamp,
+}
+
+/// The newest row of a znode.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ZnodeRow {
+    id: i64,
+    since: Timestamp,
+    acquired: Option<Timestamp>,
+    /// Whether the console saw the znode's creation and its acquisition of the lock.
+    is_observed: bool,
+}
+
+impl ZnodeRow {
+    /// The row of a znode that exists already.
+    pub(super) fn found(at: Timestamp, holds: bool) -> Self {
+        Self { id: 0, since: at, acquired: holds.then_some(at), is_observed: false }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Database(#[from] rusqlite::Error),
+    #[error("less than 512 MiB of the disk are free")]
+    DiskFull,
+}
+
+impl RecordingFile {
+    /// `cause` is why the file does not continue the one before it.
+    pub(super) fn create(path: &Path, since: Timestamp, cause: Option<&str>) -> Result<Self, Error> {
+        private_file().append(true).open(path).map_err(|source| FileError::new("create", path, source))?;
+        // A power failure may lose the last seconds, but never damages the file.
+        let (connection, _) = open_database(path, "normal", SCHEMA_VERSION, SCHEMA)?;
+        connection.set_prepared_statement_cache_capacity(32);
+        let file = Self { connection, rows: HashMap::new(), written_until: since };
+        file.begin()?;
+        file.execute(
+            "INSERT INTO period (since, until, cause) VALUES (?, ?, ?)",
+            params![since.0, since.0, cause],
+        )?;
+        Ok(file)
+    }
+
+    /// Returns the rows of the znodes that exist now, for the file that continues this one.
+    pub(super) fn take_rows(&mut self) -> HashMap<ZnodePath, ZnodeRow> {
+        std::mem::take(&mut self.rows)
+    }
+
+    /// The size in bytes.
+    pub(super) fn size(&self) -> rusqlite::Result<i64> {
+        let pragma = |name: &str| self.connection.pragma_query_value(None, name, |row| row.get::<_, i64>(0));
+        Ok(pragma("page_count")? * pragma("page_size")?)
+    }
+
+    /// Writes that nothing else happened until this time.
+    pub(super) fn commit(&mut self, until: Timestamp) -> rusqlite::Result<()> {
+        const IDLE_COMMIT_MS: u64 = 5_000;
+        if self.connection.is_autocommit() && self.written_until.millis_until(until) < IDLE_COMMIT_MS {
+            return Ok(());
+        }
+        self.begin()?;
+        self.execute("UPDATE period SET until = ?", params![until.0])?;
+        self.written_until = until;
+        self.connection.execute_batch("COMMIT")
+    }
+
+    /// Writes what happened to a znode. Returns its row if the znode ended.
+    pub(super) fn change(
+        &mut self,
+        change: &ZnodeChange,
+        at: Timestamp,
+        is_observed: bool,
+    ) -> rusqlite::Result<Option<i64>> {
+        self.begin()?;
+        let ZnodeChange { path, before, after } = change;
+        let (row, Some(znode)) = (self.rows.get(path).copied(), after) else {
+            let ended = self.rows.remove(path).map(|row| row.id);
+            return ended.map(|id| self.end(id, at).map(|()| id)).transpose();
+        };
+        let new = ZnodeRow { id: 0, since: at, acquired: None, is_observed };
+        match row.zip(before.as_ref()) {
+            None => self.insert(path, znode, new)?,
+            Some((row, was)) if is_same_version(was, znode) => self.update(row.id, was, znode)?,
+            Some((row, was)) => {
+                self.end(row.id, at)?;
+                let is_same = was.record.stat.czxid == znode.record.stat.czxid;
+                self.insert(path, znode, if is_same { ZnodeRow { since: at, ..row } } else { new })?;
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn insert(
+        &mut self,
+        path: &ZnodePath,
+        znode: &RecordedZnode,
+        row: ZnodeRow,
+    ) -> rusqlite::Result<()> {
+        let stat = &znode.record.stat;
+        let directory = self.value(path.parent().as_ref().unwrap_or(path).as_str().as_bytes())?;
+        let lock = znode.lock.as_ref().map(|lock| self.value(lock.as_str().as_bytes())).transpose()?;
+        let recipe =
+            znode.recipe.as_ref().map(|recipe| self.value(to_json(recipe).as_bytes())).transpose()?;
+        let data = Some(&znode.record.data).filter(|data| !data.is_empty());
+        let content = data.map(|data| self.value(data)).transpose()?;
+        self.execute(
+            "INSERT INTO znode (directory, name, lock, recipe, content, readable, session, czxid, ctime, mtime, version, cversion, children, since,
+             acquired, held_since, stalled_since, observed) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+            params![
+                directory,
+                path.name(),
+                lock,
+                recipe,
+                content,
+                znode.record.readable,
+                stat.ephemeral_owner,
+                stat.czxid.0,
+                stat.ctime.0,
+                stat.mtime.0.wrapping_sub(stat.ctime.0),
+                stat.version,
+                stat.cversion,
+                stat.num_children,
+                row.since.0,
+                row.acquired.map(|at| at.0),
+                znode.held_since.map(|at| at.0),
+                znode.stalled_since.map(|at| at.0),
+                row.is_observed,
+            ],
+        )?;
+        self.rows.insert(path.clone(), ZnodeRow { id: self.connection.last_insert_rowid(), ..row });
+        Ok(())
+    }
+
+    /// Updates what describes the newest state only. Times are kept, because they describe earlier states.
+    fn update(&self, id: i64, was: &RecordedZnode, is: &RecordedZnode) -> rusqlite::Result<()> {
+        let details = |znode: &RecordedZnode| {
+            let (stat, lock) = (znode.record.stat, znode.lock.clone());
+            (lock, znode.held_since, znode.stalled_since, stat.cversion, stat.num_children)
+        };
+        if details(was) == details(is) {
+            return Ok(());
+        }
+        let lock = is.lock.as_ref().map(|lock| self.value(lock.as_str().as_bytes())).transpose()?;
+        self.execute(
+            "UPDATE znode SET lock = coalesce(?, lock), held_since = coalesce(?, held_since), stalled_since = coalesce(?, stalled_since),
+             cversion = ?, children = ? WHERE id = ?",
+            params![
+                lock,
+                is.held_since.map(|at| at.0),
+                is.stalled_since.map(|at| at.0),
+                is.record.stat.cversion,
+                is.record.stat.num_children,
+                id,
+            ],
+        )
+    }
+
+    /// Writes that a contender holds its lock.
+    pub(super) fn acquire(
+        &mut self,
+        path: &ZnodePath,
+        at: Timestamp,
+        is_observed: bool,
+    ) -> rusqlite::Result<()> {
+        let Some(row) = self.rows.get_mut(path).filter(|row| row.acquired.is_none()) else { return Ok(()) };
+        row.acquired = Some(at);
+        row.is_observed &= is_observed;
+        let ZnodeRow { id, is_observed, .. } = *row;
+        self.begin()?;
+        self.execute(
+            "UPDATE znode SET acquired = ?, observed = ? WHERE id = ?",
+            params![at.0, is_observed, id],
+        )
+    }
+
+    fn end(&self, id: i64, at: Timestamp) -> rusqlite::Result<()> {
+        self.execute("UPDATE znode SET until = ? WHERE id = ?", params![at.0, id])
+    }
+
+    pub(super) fn set_cause(&self, id: i64, cause: ContenderEnd) -> rusqlite::Result<()> {
+        self.begin()?;
+        let cause = ENDS.iter().position(|end| *end == cause).map(|index| index as i64);
+        self.execute("UPDATE znode SET cause = ? WHERE id = ?", params![cause, id])
+    }
+
+    pub(super) fn add_gap(&self, gap: &RecordingGap) -> rusqlite::Result<()> {
+        let until = gap.until.unwrap_or(gap.since);
+        self.begin()?;
+        self.execute(
+            "INSERT INTO gap (since, until, cause) VALUES (?, ?, ?)",
+            params![gap.since.0, until.0, gap.cause],
+        )
+    }
+
+    pub(super) fn add_declarations<'a>(
+        &self,
+        since: Timestamp,
+        recipes: impl Iterator<Item = &'a Declaration>,
+    ) -> rusqlite::Result<()> {
+        self.begin()?;
+        let recipes = to_json(&recipes.collect::<Vec<_>>());
+        self.execute("INSERT INTO declaration (since, recipes) VALUES (?, ?)", params![since.0, recipes])
+    }
+
+    pub(super) fn add_client(&self, session: SessionId, address: &str) -> rusqlite::Result<()> {
+        self.begin()?;
+        let sql = "INSERT OR REPLACE INTO client (session, address) VALUES (?, ?)";
+        self.execute(sql, params![session.0, address])
+    }
+
+    /// Writes how a queue looks. `None` if it does not exist any more.
+    pub(super) fn add_sample(
+        &self,
+        queue: &ZnodePath,
+        at: Timestamp,
+        sample: Option<&Queue>,
+    ) -> rusqlite::Result<()> {
+        self.begin()?;
+        let queue = self.value(queue.as_str().as_bytes())?;
+        let sql = "INSERT INTO queue_sample (queue, at, sample) VALUES (?, ?, ?)";
+        self.execute(sql, params![queue, at.0, sample.map(to_json)])
+    }
+
+    /// The id of a value, which is stored once.
+    fn value(&self, value: &[u8]) -> rusqlite::Result<i64> {
+        let mut find = self.connection.prepare_cached("SELECT id FROM value WHERE value = ?")?;
+        if let Some(id) = find.query_row([value], |row| row.get(0)).optional()? {
+            return Ok(id);
+        }
+        self.execute("INSERT INTO value (value) VALUES (?)", params![value])?;
+        Ok(self.connection.last_insert_rowid())
+    }
+
+    fn begin(&self) -> rusqlite::Result<()> {
+        if self.connection.is_autocommit() {
+            self.connection.execute_batch("BEGIN IMMEDIATE")
+        } else {
+            Ok(())
+        }
+    }
+
+    fn execute(&self, sql: &str, parameters: impl rusqlite::Params) -> rusqlite::Result<()> {
+        self.connection.prepare_cached(sql)?.execute(parameters).map(drop)
+    }
+}
+
+/// Whether one row can describe both. Members of groups write their data again and again, so only the first value is kept.
+fn is_same_version(was: &RecordedZnode, is: &RecordedZnode) -> bool {
+    let (old, new) = (&was.record, &is.record);
+    let is_same_znode = old.stat.czxid == new.stat.czxid && old.stat.owner() == new.stat.owner();
+    let keeps_data = is.lock.is_none() && is.recipe.is_none() && !old.data.is_empty();
+    is_same_znode
+        && was.recipe == is.recipe
+        && (keeps_data
+            || (old.stat.version, &old.data, old.readable) == (new.stat.version, &new.data, new.readable))
+}
+
+/// Serialising these types cannot fail.
+fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_default()
+}

@@ -1,0 +1,187 @@
+//! Looks at a cluster once a second: how long its clients are blocked, and which findings last.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use rusqlite::Transaction;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+use zooscope_model::{Revision, views};
+use zooscope_protocol::history::ContentionMap;
+use zooscope_protocol::{Finding, FindingSubject, SessionId, Timestamp, ZnodePath};
+
+use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
+use super::incidents::{self, IncidentRecord, Incidents, Moment};
+use super::summary::SummaryDatabase;
+use crate::alerts::{Alert, Alerts};
+use crate::auth::Visibility;
+use crate::clock;
+use crate::config::Config;
+use crate::mirror::Mirror;
+use crate::session_info::Demand;
+use crate::telemetry::error_chain;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// How often session details are requested while clients are blocked.
+const SESSION_INFO_INTERVAL: Duration = Duration::from_secs(60);
+/// The maximum number of locks whose watches are requested, which can explain why an incident does not end.
+const MAX_WATCHED_LOCKS: usize = 16;
+
+#[derive(Debug)]
+pub struct Monitor {
+    cluster: String,
+    mirror: Mirror,
+    session_info: Demand,
+    alerts: Arc<Alerts>,
+    /// Whether the console can show earlier moments.
+    has_history: bool,
+    /// What may be saved.
+    saved: Visibility,
+    database: SummaryDatabase,
+    incidents: Mutex<Incidents>,
+    sampling: Mutex<Sampling>,
+}
+
+#[derive(Debug, Default)]
+struct Sampling {
+    blocked: BlockedTime,
+    saved_at: Option<Instant>,
+    session_info_at: Option<Instant>,
+}
+
+impl Monitor {
+    pub fn open(
+        config: &Config,
+        cluster: &str,
+        mirror: Mirror,
+        session_info: Demand,
+        alerts: Arc<Alerts>,
+    ) -> rusqlite::Result<Self> {
+        let database = SummaryDatabase::open(&config.data_dir, cluster)?;
+        let queue_threshold = Duration::from_secs(config.thresholds.queue);
+        let records = database.read(incidents::read).unwrap_or_else(|error| {
+            tracing::error!(cluster, error = error_chain(&error), "earlier incidents cannot be read");
+            Vec::new()
+        });
+        let incidents = Incidents::load(records, queue_threshold, Moment::now());
+        Ok(Self {
+            cluster: cluster.to_owned(),
+            mirror,
+            session_info,
+            alerts,
+            has_history: config.history.keep_days > 0,
+            saved: Visibility::masking(config.audit.masks.clone()),
+            database,
+            incidents: Mutex::new(incidents),
+            sampling: Mutex::default(),
+        })
+    }
+
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        let mut ticks = tokio::time::interval(INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+            let monitor = self.clone();
+            // The findings of a large cluster take a while.
+            if let Err(error) = tokio::task::spawn_blocking(move || monitor.observe()).await {
+                tracing::error!(cluster = self.cluster, %error, "incidents cannot be detected");
+            }
+        }
+    }
+
+    fn observe(&self) {
+        let (revision, now) = (self.mirror.current(), Moment::now());
+        let mut sampling = self.sampling.lock();
+        if !revision.info.status.allows_actions() {
+            sampling.blocked.pause();
+            return;
+        }
+        sampling.blocked.sample(&revision, now.instant);
+        if is_due(&mut sampling.saved_at, SAVE_INTERVAL, now.instant) {
+            let waits = sampling.blocked.take(&revision);
+            if !waits.is_empty() {
+                self.database.write(|transaction| contention::save(transaction, &waits, now.time));
+            }
+        }
+        self.update_incidents(&revision, now);
+        let locks: Vec<ZnodePath> =
+            self.incidents.lock().open_locks().take(MAX_WATCHED_LOCKS).cloned().collect();
+        let is_needed = !locks.is_empty() || views::contended_locks(&revision).next().is_some();
+        if is_needed && is_due(&mut sampling.session_info_at, SESSION_INFO_INTERVAL, now.instant) {
+            self.session_info.request_watches(&locks, Timestamp::default(), tokio::time::Instant::now());
+        }
+    }
+
+    fn update_incidents(&self, revision: &Revision, now: Moment) {
+        // This takes a while in a large cluster, so it comes before the lock.
+        let findings = views::all_findings(revision);
+        let sessions = |finding: &Finding| affected_sessions(revision, finding);
+        let mut incidents = self.incidents.lock();
+        incidents.update(findings, sessions, now);
+        let due = if self.alerts.has_receivers() { incidents.take_due_alerts(now.time) } else { Vec::new() };
+        let changes = incidents.take_unsaved();
+        drop(incidents);
+        for (record, announced) in due {
+            self.alerts.send(&Alert {
+                cluster: &self.cluster,
+                incident: record.id,
+                finding: &record.finding,
+                since: record.since,
+                until: record.until,
+                at: self.has_history.then(|| record.until.unwrap_or(now.time)),
+                announced,
+            });
+        }
+        let save = |transaction: &Transaction<'_>| incidents::save(transaction, &changes, &self.saved);
+        let is_saved = changes.is_empty() || self.database.write(save);
+        if !is_saved {
+            self.incidents.lock().save_again(changes.into_iter().map(|(id, _)| id));
+        }
+    }
+
+    /// All incidents, the newest first.
+    pub fn incidents(&self) -> Vec<Arc<IncidentRecord>> {
+        self.incidents.lock().records()
+    }
+
+    /// Stops the alerts of an incident until a time; `None` allows them again.
+    pub fn mute(&self, incident: u64, until: Option<Timestamp>) {
+        self.incidents.lock().mute(incident, until);
+    }
+
+    /// How long clients were blocked at visible locks. Blocks.
+    pub fn contention(
+        &self,
+        query: &ContentionQuery,
+        is_visible: impl Fn(&ZnodePath) -> bool,
+    ) -> rusqlite::Result<ContentionMap> {
+        self.database.read(|connection| contention_map(connection, query, clock::now(), is_visible))
+    }
+}
+
+/// Whether the interval since the last time is over. If so, it starts again.
+fn is_due(last: &mut Option<Instant>, interval: Duration, now: Instant) -> bool {
+    let is_due = last.is_none_or(|last| now.duration_since(last) >= interval);
+    if is_due {
+        *last = Some(now);
+    }
+    is_due
+}
+
+/// The sessions that own the evidence, and those that wait.
+fn affected_sessions(revision: &Revision, finding: &Finding) -> Vec<SessionId> {
+    const MAX_WAITING: usize = 100;
+    let owners = finding.members.iter().filter_map(|path| revision.tree.get(path)?.stat().owner());
+    let waiting = match &finding.about {
+        FindingSubject::Lock(path) => {
+            views::waiting_sessions(revision, path).flatten().take(MAX_WAITING).collect()
+        }
+        FindingSubject::Sessions(sessions) => sessions.clone(),
+        FindingSubject::Queue(_) | FindingSubject::Directory(_) => Vec::new(),
+    };
+    let mut known = HashSet::new();
+    owners.chain(waiting).filter(|session| known.insert(*session)).collect()
+}

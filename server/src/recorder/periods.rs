@@ -1,0 +1,184 @@
+//! The files of a recording: which time each of them covers, the gaps between them, and which of them are deleted.
+
+use std::collections::BTreeSet;
+use std::fs::read_dir;
+use std::path::{Path, PathBuf};
+
+use rusqlite::{Connection, ErrorCode};
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::RecordingGap;
+
+use super::file::SCHEMA_VERSION;
+use crate::config::History;
+use crate::storage::open_read_only;
+
+/// Left free for the audit log, without which there are no actions.
+const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
+
+/// The extension of files that cannot be read.
+const DAMAGED: &str = "damaged";
+
+const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Periods {
+    /// The oldest first.
+    pub(super) files: Vec<RecordedFile>,
+    /// Why nothing is recorded now.
+    pub(super) open_gap: Option<RecordingGap>,
+    /// The number of revisions that were not recorded.
+    pub(super) dropped: u64,
+}
+
+/// A file that describes the state of a cluster at any time of its period.
+#[derive(Debug, Clone)]
+pub(super) struct RecordedFile {
+    pub(super) path: PathBuf,
+    pub(super) since: Timestamp,
+    pub(super) until: Timestamp,
+    /// Why it does not continue the file before it.
+    pub(super) cause: Option<String>,
+    /// The gaps within its period.
+    pub(super) gaps: Vec<RecordingGap>,
+}
+
+impl Periods {
+    /// Reads the periods of all files. Those that cannot be read leave a gap. Damaged ones are renamed.
+    pub(super) fn load(folder: &Path) -> Self {
+        let paths = numbers(folder).into_iter().map(|number| file_path(folder, number));
+        let load = |path: PathBuf| match open_read_only(&path).and_then(|file| read_period(&file, &path)) {
+            Ok(file) => file,
+            Err(error) => {
+                tracing::warn!(path = %path.display(), %error, "a file of the recording cannot be read");
+                if is_damage(&error) {
+                    std::fs::rename(&path, path.with_extension(DAMAGED)).ok();
+                }
+                None
+            }
+        };
+        Self { files: paths.filter(|path| path.exists()).filter_map(load).collect(), ..Self::default() }
+    }
+
+    /// The path of a new file. Its number is the highest, also if the files before it cannot be read.
+    pub(super) fn next_path(&self, folder: &Path) -> PathBuf {
+        let last = self.files.last().map(|file| number(&file.path));
+        let last = last.max(numbers(folder).pop_last()).unwrap_or_default();
+        file_path(folder, last + 1)
+    }
+
+    /// The file that covers a time, or the last one before it. If the clock was set back, the newer one counts.
+    pub(super) fn file_at(&self, at: Timestamp) -> Option<&RecordedFile> {
+        self.files.iter().rev().find(|file| file.since <= at)
+    }
+
+    /// The times without a recording, the oldest first.
+    pub(super) fn gaps(&self) -> Vec<RecordingGap> {
+        const UNKNOWN: &str = "A file of the recording is missing or damaged.";
+        let between = self.files.windows(2).filter_map(|pair| {
+            let [before, after] = pair else { return None };
+            (before.until != after.since).then(|| RecordingGap {
+                since: before.until.min(after.since),
+                until: Some(after.since),
+                cause: after.cause.clone().unwrap_or_else(|| UNKNOWN.to_owned()),
+            })
+        });
+        let within = self.files.iter().flat_map(|file| file.gaps.iter().cloned());
+        let mut gaps: Vec<RecordingGap> = between.chain(within).chain(self.open_gap.clone()).collect();
+        gaps.sort_by_key(|gap| gap.since);
+        gaps
+    }
+
+    /// The files that cannot be read, the oldest first.
+    fn unreadable_files(&self, folder: &Path) -> Vec<PathBuf> {
+        let mut numbers = numbers(folder);
+        for file in &self.files {
+            numbers.remove(&number(&file.path));
+        }
+        if self.files.is_empty() {
+            // The next start may be able to read the newest one.
+            numbers.pop_last();
+        }
+        numbers.into_iter().map(|number| file_path(folder, number)).collect()
+    }
+
+    /// Deletes unreadable files and then the oldest ones, but never the newest one. Returns whether enough of the disk is free.
+    pub(super) fn make_room(&mut self, folder: &Path, limits: History, now: Timestamp) -> bool {
+        let oldest = Timestamp(now.0 - i64::from(limits.keep_days) * DAY_MS);
+        let max_bytes = u64::from(limits.max_mib) * 1024 * 1024;
+        let mut unreadable = self.unreadable_files(folder).into_iter();
+        loop {
+            let has_room = folder_bytes(folder) <= max_bytes && free_bytes(folder) >= MIN_FREE_BYTES;
+            if !has_room && let Some(path) = unreadable.next() {
+                remove_file(&path);
+                continue;
+            }
+            match self.files.as_slice() {
+                [first, _, ..] if !has_room || first.until < oldest => {
+                    remove_file(&first.path);
+                    self.files.remove(0);
+                }
+                _ => return free_bytes(folder) >= MIN_FREE_BYTES,
+            }
+        }
+    }
+}
+
+/// Deletes the whole recording.
+pub(super) fn remove_files(folder: &Path) {
+    numbers(folder).into_iter().for_each(|number| remove_file(&file_path(folder, number)));
+}
+
+/// Deletes a file with its journal, also if it is damaged.
+pub(super) fn remove_file(path: &Path) {
+    for extension in ["db", "db-wal", "db-shm", DAMAGED] {
+        std::fs::remove_file(path.with_extension(extension)).ok();
+    }
+}
+
+/// `None` if the file has the layout of another version.
+fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<RecordedFile>> {
+    let version: i64 = file.pragma_query_value(None, "user_version", |row| row.get(0))?;
+    if version != SCHEMA_VERSION {
+        return Ok(None);
+    }
+    let time = |row: &rusqlite::Row<'_>, column: usize| row.get(column).map(Timestamp);
+    let mut gaps = file.prepare("SELECT since, until, cause FROM gap ORDER BY since")?;
+    let gaps = gaps.query_map([], |row| {
+        Ok(RecordingGap { since: time(row, 0)?, until: Some(time(row, 1)?), cause: row.get(2)? })
+    })?;
+    let gaps = gaps.collect::<rusqlite::Result<_>>()?;
+    file.query_row("SELECT since, until, cause FROM period", [], |row| {
+        let (since, until, cause) = (time(row, 0)?, time(row, 1)?, row.get(2)?);
+        Ok(Some(RecordedFile { path: path.to_owned(), since, until, cause, gaps }))
+    })
+}
+
+/// Other errors may be temporary, for example while the disk is full.
+fn is_damage(error: &rusqlite::Error) -> bool {
+    matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
+        || *error == rusqlite::Error::QueryReturnedNoRows
+}
+
+/// The numbers of all files, also of those that cannot be read.
+fn numbers(folder: &Path) -> BTreeSet<u32> {
+    let entries = read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| number(&entry.path())).filter(|number| *number > 0).collect()
+}
+
+fn file_path(folder: &Path, number: u32) -> PathBuf {
+    folder.join(format!("{number:06}.db"))
+}
+
+/// 0 if the name is no number.
+fn number(path: &Path) -> u32 {
+    path.file_stem().and_then(|stem| stem.to_str()?.parse().ok()).unwrap_or_default()
+}
+
+pub(super) fn folder_bytes(folder: &Path) -> u64 {
+    let entries = read_dir(folder).into_iter().flatten().flatten();
+    entries.filter_map(|entry| Some(entry.metadata().ok()?.len())).sum()
+}
+
+fn free_bytes(folder: &Path) -> u64 {
+    rustix::fs::statvfs(folder).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+}

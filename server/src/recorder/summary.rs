@@ -1,0 +1,152 @@
+//! `history/CLUSTER/summary.db`: contention and incidents, which are small and therefore kept the longest.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior};
+
+use crate::storage::private_file;
+use crate::telemetry::error_chain;
+
+/// How long contention and incidents are kept.
+pub(super) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
+
+const FILE: &str = "summary.db";
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
+const SCHEMA: &str = "
+CREATE TABLE IF NOT EXISTS place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
+CREATE TABLE IF NOT EXISTS wait (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, place INTEGER NOT NULL, session INTEGER NOT NULL, client TEXT,
+    blocked_ms INTEGER NOT NULL, PRIMARY KEY (width, start, place, session)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS incident (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
+";
+
+#[derive(Debug)]
+pub(super) struct SummaryDatabase {
+    path: PathBuf,
+    connection: Mutex<Connection>,
+    /// Whether the last write failed. Only the first failure is logged.
+    is_failing: AtomicBool,
+}
+
+impl SummaryDatabase {
+    /// Moves a damaged database away. If the disk cannot be used, the data is kept in memory until the console stops.
+    pub(super) fn open(data_dir: &Path, cluster: &str) -> rusqlite::Result<Self> {
+        let path = data_dir.join("history").join(cluster).join(FILE);
+        let opened = open_file(&path).or_else(|error| {
+            let code = error.sqlite_error_code();
+            if !matches!(code, Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)) {
+                return Err(error);
+            }
+            tracing::error!(path = %path.display(), "the file is damaged; it was renamed, and a new one is used");
+            move_away(&path);
+            open_file(&path)
+        });
+        let connection = opened.or_else(|error| {
+            let error = error_chain(&error);
+            tracing::error!(path = %path.display(), error, "cannot save contention and incidents");
+            let connection = Connection::open_in_memory()?;
+            connection.execute_batch(SCHEMA)?;
+            Ok::<_, rusqlite::Error>(connection)
+        })?;
+        Ok(Self { path, connection: Mutex::new(connection), is_failing: AtomicBool::new(false) })
+    }
+
+    pub(super) fn read<T>(
+        &self,
+        query: impl FnOnce(&Connection) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        query(&self.connection.lock())
+    }
+
+    /// Returns whether everything was written. Otherwise nothing was.
+    pub(super) fn write(&self, change: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
+        let write = || {
+            let mut connection = self.connection.lock();
+            let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            change(&transaction)?;
+            transaction.commit()
+        };
+        let result = write();
+        let was_failing = self.is_failing.swap(result.is_err(), Ordering::Relaxed);
+        match &result {
+            Err(error) if !was_failing => {
+                let error = error_chain(error);
+                tracing::error!(path = %self.path.display(), error, "cannot save contention and incidents");
+            }
+            Ok(()) if was_failing => {
+                tracing::info!(path = %self.path.display(), "contention and incidents are saved again");
+            }
+            _ => {}
+        }
+        result.is_ok()
+    }
+}
+
+fn open_file(path: &Path) -> rusqlite::Result<Connection> {
+    // If this fails, SQLite cannot open the file and returns an error.
+    if let Some(folder) = path.parent() {
+        DirBuilder::new().recursive(true).mode(0o700).create(folder).ok();
+    }
+    private_file().append(true).open(path).ok();
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let connection = Connection::open_with_flags(path, flags)?;
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    connection.pragma_update(None, "journal_mode", "wal")?;
+    connection.pragma_update(None, "synchronous", "normal")?;
+    connection.execute_batch(SCHEMA)?;
+    Ok(connection)
+}
+
+fn move_away(path: &Path) {
+    std::fs::rename(path, path.with_extension("db.damaged")).ok();
+    // SQLite would apply an old journal to the new file.
+    for extension in ["db-wal", "db-shm"] {
+        std::fs::remove_file(path.with_extension(extension)).ok();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn damaged_file_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("history/test").join(FILE);
+        drop(SummaryDatabase::open(folder.path(), "test").unwrap());
+        let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        assert_eq!((mode(&folder.path().join("history")), mode(&file)), (0o700, 0o600));
+        std::fs::write(&file, [7; 10_000]).unwrap();
+        let database = SummaryDatabase::open(folder.path(), "test").unwrap();
+        assert!(
+            database.write(|transaction| transaction.execute_batch("INSERT INTO place VALUES (1, '/a')"))
+        );
+        assert!(file.with_extension("db.damaged").exists());
+        drop(database);
+        let again = SummaryDatabase::open(folder.path(), "test").unwrap();
+        let count = |connection: &Connection| {
+            connection.query_row("SELECT count(*) FROM place", [], |row| row.get::<_, i64>(0))
+        };
+        assert_eq!(again.read(count).unwrap(), 1);
+    }
+
+    #[test]
+    fn unusable_folder_is_replaced_by_memory() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("history"), "a file").unwrap();
+        let database = SummaryDatabase::open(folder.path(), "test").unwrap();
+        assert!(
+            database.write(|transaction| transaction.execute_batch("INSERT INTO place VALUES (1, '/a')"))
+        );
+    }
+}

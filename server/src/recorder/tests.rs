@@ -1,0 +1,164 @@
+//! Files that are written and read again, compared with the revisions that were recorded.
+
+use zooscope_model::{Record, RecordedChanges, Revision, Tree, view_content, views};
+use zooscope_protocol::history::RecordedContender;
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::{
+    ClusterInfo, ClusterStatus, Queue, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
+};
+
+use super::file::RecordingFile;
+use super::periods::{Periods, RecordedFile};
+use super::reader::{Direction, nearest_change, read_lock, read_moment};
+use super::timeline::LockRecords;
+use crate::config::History;
+
+fn path(text: &str) -> ZnodePath {
+    ZnodePath::parse(text).unwrap()
+}
+
+fn contender(number: i64) -> ZnodePath {
+    path(&format!("/l/{number:032x}__lock__{number:010}"))
+}
+
+fn put(tree: &mut Tree, path: &ZnodePath, czxid: i64, session: i64) {
+    let ctime = Timestamp(czxid * 10);
+    let stat = Stat { czxid: Zxid(czxid), ctime, mtime: ctime, ephemeral_owner: session, ..Stat::default() };
+    tree.put(path, Record { stat, ..Record::default() });
+}
+
+/// The state before, with and after the first of two contenders, one second apart.
+fn revisions() -> [Revision; 3] {
+    let info = ClusterInfo { status: ClusterStatus::Live, ..ClusterInfo::default() };
+    let empty = Revision::first(info.clone(), Timestamp(1_000));
+    let mut tree = Tree::default();
+    put(&mut tree, &path("/l"), 1, 0);
+    put(&mut tree, &contender(1), 2, 11);
+    put(&mut tree, &contender(2), 3, 12);
+    let both = empty.next(tree.clone(), info.clone(), Timestamp(2_000));
+    tree.remove(&contender(1));
+    let second = both.next(tree, info, Timestamp(3_000));
+    [empty, both, second]
+}
+
+fn record(file: &mut RecordingFile, before: &Revision, after: &Revision) {
+    let changes = RecordedChanges::between(before, after);
+    for change in &changes.znodes {
+        file.change(change, after.at, true).unwrap();
+    }
+    for path in &changes.acquired {
+        file.acquire(path, after.at, true).unwrap();
+    }
+}
+
+#[test]
+fn file_describes_each_recorded_moment() {
+    let folder = tempfile::tempdir().unwrap();
+    let db = folder.path().join("000001.db");
+    let mut file = RecordingFile::create(&db, Timestamp(1_500), None).unwrap();
+    let revisions = revisions();
+    for pair in revisions.windows(2) {
+        record(&mut file, &pair[0], &pair[1]);
+    }
+    let queue = Queue { path: path("/q"), depth: 3, ..Queue::default() };
+    file.add_sample(&queue.path, Timestamp(2_000), Some(&queue)).unwrap();
+    file.add_sample(&queue.path, Timestamp(3_000), None).unwrap();
+    file.commit(Timestamp(4_000)).unwrap();
+
+    let locks = View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 };
+    for (live, queues) in [(&revisions[1], vec![queue]), (&revisions[2], Vec::new())] {
+        let moment = read_moment(&db, live.at).unwrap();
+        assert_eq!(moment.queues, queues);
+        let rebuilt = Revision::recorded(live.info.clone(), live.at, moment);
+        for view in [&locks, &View::Waits, &View::Sessions { query: String::new(), limit: 10 }] {
+            assert_eq!(view_content(&rebuilt, view), view_content(live, view), "{view:?} at {}", live.at);
+        }
+    }
+    assert!(read_moment(&db, Timestamp(1_600)).unwrap().znodes.is_empty());
+
+    let step = |from: i64, direction, is_visible: bool| {
+        nearest_change(&db, Timestamp(from), direction, Some(&path("/l")), &|_| is_visible).unwrap()
+    };
+    assert_eq!(step(0, Direction::Next, true), Some(Timestamp(2_000)));
+    assert_eq!(step(2_000, Direction::Next, true), Some(Timestamp(3_000)));
+    assert_eq!(step(3_000, Direction::Previous, true), Some(Timestamp(2_000)));
+    assert_eq!(step(3_000, Direction::Next, true), None);
+    assert_eq!(step(0, Direction::Next, false), None, "hidden contenders don't count");
+}
+
+#[test]
+fn timeline_continues_in_the_next_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = ["000001.db", "000002.db"].map(|name| folder.path().join(name));
+    let [empty, both, second] = revisions();
+    let mut first = RecordingFile::create(&files[0], Timestamp(1_500), None).unwrap();
+    record(&mut first, &empty, &both);
+    first.add_client(SessionId(12), "10.0.0.7:5").unwrap();
+    first.commit(Timestamp(2_500)).unwrap();
+    let mut next = RecordingFile::create(&files[1], Timestamp(2_500), None).unwrap();
+    let mut rows = first.take_rows();
+    for change in RecordedChanges::all(&both).znodes {
+        let row = rows.remove(&change.path).unwrap();
+        next.insert(&change.path, &change.after.unwrap(), row).unwrap();
+    }
+    record(&mut next, &both, &second);
+    next.commit(Timestamp(4_000)).unwrap();
+
+    let (lock, range) = (path("/l"), (Timestamp(0), Timestamp(9_000)));
+    let mut records = LockRecords::new(lock.clone(), range.0, range.1, Vec::new());
+    for (file, until) in files.iter().zip([0, 2_500]) {
+        let (contenders, moment) = read_lock(file, &lock, range).unwrap();
+        records.add(contenders, moment, Timestamp(until));
+    }
+    let revision = records.revision();
+    let timeline = records.timeline(10, |path| views::lock_member(&revision, &lock, path));
+    let times = |contender: &RecordedContender| {
+        let ms = |time: Option<Timestamp>| time.map(|time| time.0);
+        (contender.joined.0, ms(contender.acquired), ms(contender.ended), contender.observed)
+    };
+    let expected = [(2_000, Some(2_000), Some(3_000), true), (2_000, Some(3_000), None, true)];
+    assert_eq!(timeline.contenders.iter().map(times).collect::<Vec<_>>(), expected);
+    assert_eq!(timeline.contenders[1].client.as_deref(), Some("10.0.0.7:5"));
+    assert_eq!(timeline.durations.acquisitions, 2);
+    assert_eq!(timeline.durations.held.map(|held| held.max_ms), Some(1_000));
+    assert_eq!(timeline.durations.waited.map(|waited| waited.max_ms), Some(1_000));
+    assert_eq!(timeline.durations.hand_over, None);
+}
+
+#[test]
+fn damaged_files_are_deleted_to_make_room() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    for name in ["000001.db", "000002.db"] {
+        std::fs::write(folder.join(name), [7; 10_000]).unwrap();
+    }
+    let mut periods = Periods::load(folder);
+    let exist = || ["000001.damaged", "000002.damaged"].map(|name| folder.join(name).exists());
+    assert_eq!((periods.files.len(), exist()), (0, [true, true]));
+    assert_eq!(periods.next_path(folder), folder.join("000003.db"));
+    periods.make_room(folder, History { keep_days: 1, max_mib: 0 }, Timestamp(0));
+    assert_eq!(exist(), [false, true], "the newest one stays");
+}
+
+#[test]
+fn gaps_lie_between_files_that_do_not_continue_each_other() {
+    let file = |since: i64, until: i64, cause: Option<&str>| RecordedFile {
+        path: "000001.db".into(),
+        since: Timestamp(since),
+        until: Timestamp(until),
+        cause: cause.map(str::to_owned),
+        gaps: Vec::new(),
+    };
+    let files = vec![
+        file(100, 200, None),
+        file(200, 300, None),
+        file(400, 500, Some("restarted")),
+        file(450, 600, Some("clock set back")),
+    ];
+    let periods = Periods { files, ..Periods::default() };
+    let gaps = periods.gaps();
+    let gaps: Vec<_> = gaps.iter().map(|gap| (gap.since.0, gap.until.unwrap().0, &*gap.cause)).collect();
+    assert_eq!(gaps, [(300, 400, "restarted"), (450, 450, "clock set back")]);
+    let since = |at: i64| periods.file_at(Timestamp(at)).map(|file| file.since.0);
+    assert_eq!([99, 100, 350, 449, 470].map(since), [None, Some(100), Some(200), Some(400), Some(450)]);
+}

@@ -1,0 +1,185 @@
+//! Who held and awaited a lock over a time. The records come from one file after the other.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use zooscope_model::{RecordedMoment, Revision};
+use zooscope_protocol::history::{LockDurations, LockTimeline, Percentiles, RecordedContender, RecordingGap};
+use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath, Zxid};
+
+use super::reader::ZnodeRecord;
+
+/// The records of a lock in a range of time.
+#[derive(Debug)]
+pub struct LockRecords {
+    lock: ZnodePath,
+    from: Timestamp,
+    to: Timestamp,
+    gaps: Vec<RecordingGap>,
+    moment: RecordedMoment,
+    contenders: BTreeMap<(ZnodePath, Zxid), Contender>,
+}
+
+#[derive(Debug)]
+struct Contender {
+    record: ZnodeRecord,
+    /// Whether the console saw when it ended.
+    is_end_observed: bool,
+}
+
+impl LockRecords {
+    pub(super) fn new(lock: ZnodePath, from: Timestamp, to: Timestamp, gaps: Vec<RecordingGap>) -> Self {
+        let is_in_range = |gap: &RecordingGap| gap.since < to && gap.until.is_none_or(|until| until > from);
+        let gaps = gaps.into_iter().filter(is_in_range).collect();
+        let (moment, contenders) = (RecordedMoment::default(), BTreeMap::new());
+        Self { lock, from, to, gaps, moment, contenders }
+    }
+
+    pub(super) fn contender_count(&self) -> usize {
+        self.contenders.len()
+    }
+
+    /// Whether a later file may tell when a contender ended.
+    pub(super) fn has_open(&self) -> bool {
+        self.contenders.values().any(|contender| contender.record.until.is_none())
+    }
+
+    /// Adds the records of the next file. `until` is the end of the one before.
+    pub(super) fn add(&mut self, records: Vec<ZnodeRecord>, moment: RecordedMoment, until: Timestamp) {
+        // A contender that is not in the next file ended between the two.
+        for contender in self.contenders.values_mut().filter(|contender| contender.record.until.is_none()) {
+            (contender.record.until, contender.is_end_observed) = (Some(until), false);
+        }
+        let RecordedMoment { declarations, znodes, clients, .. } = moment;
+        self.moment.declarations = declarations;
+        self.moment.znodes.extend(znodes);
+        self.moment.clients.extend(clients);
+        for record in records {
+            self.moment.znodes.insert(record.path.clone(), record.znode.clone());
+            match self.contenders.entry((record.path.clone(), record.znode.record.stat.czxid)) {
+                Entry::Vacant(vacant) => drop(vacant.insert(Contender { record, is_end_observed: true })),
+                Entry::Occupied(mut known) => {
+                    let Contender { record: known, is_end_observed } = known.get_mut();
+                    if known.acquired.is_none() && record.acquired.is_some() {
+                        known.acquired = record.acquired;
+                        known.is_observed &= record.is_observed;
+                    }
+                    (known.until, known.end, *is_end_observed) = (record.until, record.end, true);
+                }
+            }
+        }
+    }
+
+    /// The lock with all its contenders, as if they had been there at the same time. It shows who they were.
+    pub fn revision(&self) -> Revision {
+        Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
+    }
+
+    /// The timeline with at most `limit` contenders. `member` finds those that the caller may see.
+    pub fn timeline(self, limit: usize, member: impl Fn(&ZnodePath) -> Option<Member>) -> LockTimeline {
+        let Self { lock, from, to, gaps, contenders, .. } = self;
+        let visible = contenders.into_values().filter_map(|contender| {
+            let member = member(&contender.record.path)?;
+            Some((contender, member))
+        });
+        let contenders = merge_places(&lock, visible.collect());
+        let durations = durations(&contenders, from, to);
+        let end = |contender: &RecordedContender| contender.ended.unwrap_or(to);
+        let mut contenders: Vec<RecordedContender> =
+            contenders.into_iter().map(|(contender, member)| recorded_contender(contender, member)).collect();
+        let left_out = contenders.len().saturating_sub(limit);
+        if left_out > 0 {
+            contenders.sort_by_key(|contender| contender.joined.0.saturating_sub(end(contender).0));
+            contenders.truncate(limit);
+        }
+        contenders.sort_by(|a, b| (a.joined, &a.name).cmp(&(b.joined, &b.name)));
+        let left_out = u32::try_from(left_out).unwrap_or(u32::MAX);
+        LockTimeline { path: lock, from, to, contenders, left_out, gaps, durations, long_wait_ms: None }
+    }
+}
+
+fn recorded_contender(Contender { record, .. }: Contender, member: Member) -> RecordedContender {
+    RecordedContender {
+        name: member.name,
+        mode: member.mode,
+        session: member.session,
+        identity: member.identity,
+        client: member.client,
+        joined: record.since,
+        acquired: record.acquired,
+        ended: record.until,
+        end: record.end,
+        observed: record.is_observed,
+    }
+}
+
+/// A client of a semaphore queues in one directory before it creates its lease in another. Both znodes are one contender.
+fn merge_places(lock: &ZnodePath, contenders: Vec<(Contender, Member)>) -> Vec<(Contender, Member)> {
+    let is_place = |path: &ZnodePath| {
+        let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
+        path != lock && path.parent().is_some_and(is_part)
+    };
+    let (places, mut merged): (Vec<_>, Vec<_>) =
+        contenders.into_iter().partition(|(contender, _)| is_place(&contender.record.path));
+    let leases = merged.iter().enumerate();
+    let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> =
+        leases.map(|(index, (lease, member))| ((member.session, lease.record.since), index)).collect();
+    for (place, member) in places {
+        let (since, until) = (place.record.since, place.record.until.unwrap_or(Timestamp(i64::MAX)));
+        let lease = leases.range((member.session, since)..=(member.session, until)).next();
+        match lease.and_then(|(_, index)| merged.get_mut(*index)) {
+            Some((lease, _)) => lease.record.since = since,
+            None => merged.push((place, member)),
+        }
+    }
+    merged
+}
+
+/// Only times count of which the console saw both ends.
+fn durations(contenders: &[(Contender, Member)], from: Timestamp, to: Timestamp) -> LockDurations {
+    let is_in_range = |at: Timestamp| from <= at && at < to;
+    let (mut held, mut waited, mut hand_over) = (Vec::new(), Vec::new(), Vec::new());
+    let records = || contenders.iter().map(|(contender, _)| (&contender.record, contender.is_end_observed));
+    let mut released: Vec<Timestamp> =
+        records().filter(|(record, _)| record.acquired.is_some()).filter_map(|(it, _)| it.until).collect();
+    released.sort_unstable();
+    let mut acquisitions = 0;
+    for (record, is_end_observed) in records() {
+        let Some(acquired) = record.acquired.filter(|at| is_in_range(*at)) else { continue };
+        acquisitions += 1;
+        if !record.is_observed {
+            continue;
+        }
+        waited.push(record.since.millis_until(acquired));
+        held.extend(record.until.filter(|_| is_end_observed).map(|ended| acquired.millis_until(ended)));
+        let before = released.partition_point(|at| *at <= acquired).checked_sub(1);
+        let before = before.map(|index| released[index]).filter(|at| record.since <= *at);
+        hand_over.extend(before.map(|at| at.millis_until(acquired)));
+    }
+    // With most recipes the first waiter holds as soon as the holder is gone.
+    let hand_over = percentiles(hand_over).filter(|hand_over| hand_over.max_ms > 0);
+    LockDurations { acquisitions, held: percentiles(held), waited: percentiles(waited), hand_over }
+}
+
+/// `None` without durations.
+fn percentiles(mut durations: Vec<u64>) -> Option<Percentiles> {
+    durations.sort_unstable();
+    let max_ms = *durations.last()?;
+    let at = |percent: usize| durations[(durations.len() * percent).div_ceil(100) - 1];
+    Some(Percentiles { p50_ms: at(50), p95_ms: at(95), p99_ms: at(99), max_ms })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn percentiles_are_durations_that_occurred() {
+        let of = |durations: Vec<u64>| {
+            percentiles(durations).map(|it| (it.p50_ms, it.p95_ms, it.p99_ms, it.max_ms))
+        };
+        assert_eq!(of(Vec::new()), None);
+        assert_eq!(of(vec![7]), Some((7, 7, 7, 7)));
+        assert_eq!(of((1..=200).rev().collect()), Some((100, 190, 198, 200)));
+    }
+}

@@ -1,0 +1,461 @@
+//! The thread that records one cluster. It compares each revision with the one before it, and writes the differences once a second.
+//!
+//! Whenever it cannot continue a file, for example after an error, it begins a new one with everything that exists then.
+
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use tokio_util::sync::CancellationToken;
+use zooscope_model::{RecordedChanges, Revision, ZnodeChange, views};
+use zooscope_protocol::history::{ContenderEnd, RecordingGap};
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::{
+    ClusterStatus, Event, EventKind, PathPattern, Queue, SessionId, Timestamp, View, ZnodePath, Zxid,
+};
+
+use super::Shared;
+use super::file::{Error, RecordingFile, ZnodeRow};
+use super::periods::{RecordedFile, remove_file};
+use crate::clock;
+use crate::mirror::Mirror;
+use crate::session_info::Demand;
+use crate::storage::create_private_folder;
+use crate::telemetry::error_chain;
+
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after an error.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+const MINUTE: u64 = 60;
+/// How often the queues are sampled, in seconds.
+const QUEUES_INTERVAL: u64 = 10;
+/// How many samples of queues are written in each interval.
+const MAX_SAMPLES: usize = 50;
+/// How much a file grows after its first commit, and how long it is continued.
+const MAX_FILE_GROWTH: i64 = 32 * 1024 * 1024;
+const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
+
+#[derive(Debug)]
+pub(super) struct Writer {
+    shared: Arc<Shared>,
+    mirror: Mirror,
+    session_info: Demand,
+    /// Znodes whose data is not recorded.
+    masks: Vec<PathPattern>,
+    revisions: Receiver<Arc<Revision>>,
+    newest: Arc<Revision>,
+    /// Until when `newest` was the newest revision.
+    seen_until: Timestamp,
+    recording: Option<Recording>,
+    /// Why the next file does not continue the last one.
+    cause: Option<String>,
+    next_attempt: Instant,
+    /// Both clocks at the last tick.
+    clocks: (Instant, Timestamp),
+    ticks: u64,
+    /// The addresses of clients that own ephemeral znodes.
+    clients: HashMap<SessionId, String>,
+}
+
+/// The file that is being written, with the state that it describes.
+#[derive(Debug)]
+struct Recording {
+    file: RecordingFile,
+    since: Timestamp,
+    until: Timestamp,
+    first_size: i64,
+    revision: Arc<Revision>,
+    queues: HashMap<ZnodePath, Queue>,
+    /// What ended in this second, and in the one before.
+    ended: [Vec<EndedZnode>; 2],
+}
+
+/// A znode that was deleted, for which the cause is not known yet.
+#[derive(Debug)]
+struct EndedZnode {
+    row: i64,
+    path: ZnodePath,
+    session: Option<SessionId>,
+    /// The last transaction that changed the children of its parent.
+    pzxid: Option<Zxid>,
+}
+
+impl Writer {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        mirror: Mirror,
+        session_info: Demand,
+        masks: Vec<PathPattern>,
+        revisions: Receiver<Arc<Revision>>,
+    ) -> Self {
+        let cause = "The console was not running.".to_owned();
+        let mut periods = shared.periods.lock();
+        let last = periods.files.last().map(|file| file.until);
+        periods.open_gap = last.map(|since| RecordingGap { since, until: None, cause: cause.clone() });
+        drop(periods);
+        Self {
+            shared,
+            newest: mirror.current(),
+            mirror,
+            session_info,
+            masks,
+            revisions,
+            seen_until: Timestamp::default(),
+            recording: None,
+            cause: Some(cause),
+            next_attempt: Instant::now(),
+            clocks: (Instant::now(), clock::now()),
+            ticks: 0,
+            clients: HashMap::new(),
+        }
+    }
+
+    pub(super) fn run(mut self, stop: &CancellationToken) {
+        /// How old a revision may be when it arrives.
+        const MAX_DELAY_MS: i64 = 100;
+        let mut last_tick = Instant::now();
+        while !stop.is_cancelled() {
+            match self.revisions.recv_timeout(COMMIT_INTERVAL.saturating_sub(last_tick.elapsed())) {
+                Ok(revision) => self.receive(revision),
+                Err(RecvTimeoutError::Timeout) => {
+                    self.seen_until = self.seen_until.max(Timestamp(clock::now().0 - MAX_DELAY_MS));
+                }
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
+            if last_tick.elapsed() >= COMMIT_INTERVAL {
+                last_tick = Instant::now();
+                self.tick();
+            }
+        }
+        if let Err(error) = self.commit() {
+            self.fail(&error);
+        }
+    }
+
+    fn receive(&mut self, revision: Arc<Revision>) {
+        // Their numbers have no gaps unless the channel was full.
+        let missed = revision.id.0.saturating_sub(self.newest.id.0 + 1);
+        self.seen_until = self.seen_until.max(revision.at);
+        self.newest = revision;
+        if let Err(error) = self.record(missed) {
+            self.fail(&error);
+        }
+    }
+
+    /// Writes what happened since the last recorded revision.
+    fn record(&mut self, missed: u64) -> Result<(), Error> {
+        let (newest, at) = (self.newest.clone(), self.seen_until);
+        let Some(recording) = &mut self.recording else { return Ok(()) };
+        let mut periods = self.shared.periods.lock();
+        periods.dropped += missed;
+        if newest.info.status != ClusterStatus::Live {
+            let stale_ms = self.mirror.stats().stale_ms.and_then(|ms| i64::try_from(ms).ok());
+            let since = Timestamp(at.0 - stale_ms.unwrap_or_default()).max(recording.since);
+            let cause = "The console was not connected to ZooKeeper.".to_owned();
+            periods.open_gap.get_or_insert(RecordingGap { since, until: None, cause });
+            return Ok(());
+        }
+        let slow = (missed > 0).then(|| RecordingGap {
+            since: recording.revision.at,
+            until: None,
+            cause: format!("The disk was too slow to record {missed} revisions."),
+        });
+        let gap = periods.open_gap.take().or(slow).map(|gap| RecordingGap { until: Some(at), ..gap });
+        if let (Some(gap), Some(file)) = (&gap, periods.files.last_mut()) {
+            file.gaps.push(gap.clone());
+            recording.file.add_gap(gap)?;
+        }
+        drop(periods);
+        // Without a change of the tree, a lock was only recognised.
+        let is_observed = gap.is_none() && !recording.revision.tree.is_same(&newest.tree);
+        let changes = RecordedChanges::between(&recording.revision, &newest);
+        for change in changes.znodes {
+            let change = without_masked_data(change, &self.masks);
+            if let Some(row) = recording.file.change(&change, at, is_observed)? {
+                recording.ended[0].push(EndedZnode::new(row, change, &newest));
+            }
+        }
+        for path in &changes.acquired {
+            recording.file.acquire(path, at, is_observed)?;
+        }
+        if newest.declarations() != recording.revision.declarations() {
+            recording.file.add_declarations(at, newest.declarations().iter())?;
+        }
+        if !Arc::ptr_eq(&newest.session_report, &recording.revision.session_report) {
+            for (session, client) in &newest.session_report.clients {
+                let address = client.client.as_ref().filter(|_| newest.owns_znodes(*session));
+                if let Some(address) = address.filter(|address| self.clients.get(session) != Some(*address)) {
+                    recording.file.add_client(*session, address)?;
+                    self.clients.insert(*session, address.clone());
+                }
+            }
+        }
+        recording.revision = newest;
+        Ok(())
+    }
+
+    fn tick(&mut self) {
+        self.ticks += 1;
+        self.check_clock();
+        let is_live = self.newest.info.status == ClusterStatus::Live;
+        if is_live && self.ticks.is_multiple_of(MINUTE) {
+            // For the addresses of clients.
+            self.session_info.request(&View::Sessions { query: String::new(), limit: 1 });
+        }
+        let result = if self.recording.is_some() {
+            self.commit()
+        } else if is_live && Instant::now() >= self.next_attempt {
+            self.begin_file()
+        } else {
+            Ok(())
+        };
+        if let Err(error) = result {
+            self.fail(&error);
+        }
+    }
+
+    fn commit(&mut self) -> Result<(), Error> {
+        let Some(recording) = &mut self.recording else { return Ok(()) };
+        if self.newest.info.status != ClusterStatus::Live {
+            return Ok(recording.file.commit(recording.until)?);
+        }
+        if self.ticks.is_multiple_of(MINUTE) && !self.shared.make_room(self.seen_until) {
+            return Err(Error::DiskFull);
+        }
+        if self.ticks.is_multiple_of(QUEUES_INTERVAL) {
+            recording.sample_queues(self.seen_until, self.ticks, MAX_SAMPLES)?;
+        }
+        let is_full = recording.file.size()? - recording.first_size > MAX_FILE_GROWTH
+            || recording.since.millis_until(self.seen_until) > MAX_FILE_MS;
+        recording.write_causes(&self.mirror)?;
+        if is_full {
+            recording.write_causes(&self.mirror)?;
+        }
+        recording.file.commit(self.seen_until)?;
+        recording.until = self.seen_until;
+        if let Some(file) = self.shared.periods.lock().files.last_mut() {
+            file.until = self.seen_until;
+        }
+        if is_full { self.begin_file() } else { Ok(()) }
+    }
+
+    /// Begins a file with everything that exists now.
+    fn begin_file(&mut self) -> Result<(), Error> {
+        let folder = &self.shared.folder;
+        create_private_folder(folder)?;
+        if !self.shared.make_room(self.seen_until) {
+            return Err(Error::DiskFull);
+        }
+        let path = self.shared.periods.lock().next_path(folder);
+        self.write_first_state(&path).inspect_err(|_| remove_file(&path))
+    }
+
+    fn write_first_state(&mut self, path: &Path) -> Result<(), Error> {
+        let (revision, since) = (self.newest.clone(), self.seen_until);
+        // The times in a full file are still known.
+        let mut rows = self.recording.as_mut().map(|full| full.file.take_rows()).unwrap_or_default();
+        let mut file = RecordingFile::create(path, since, self.cause.as_deref())?;
+        let RecordedChanges { znodes, acquired } = RecordedChanges::all(&revision);
+        for change in znodes {
+            let found = || ZnodeRow::found(since, acquired.contains(&change.path));
+            let row = rows.remove(&change.path).unwrap_or_else(found);
+            let ZnodeChange { path, after, .. } = without_masked_data(change, &self.masks);
+            if let Some(znode) = after {
+                file.insert(&path, &znode, row)?;
+            }
+        }
+        file.add_declarations(since, revision.declarations().iter())?;
+        self.clients.retain(|session, _| revision.owns_znodes(*session));
+        for (session, address) in &self.clients {
+            file.add_client(*session, address)?;
+        }
+        let mut recording = Recording {
+            file,
+            since,
+            until: since,
+            first_size: 0,
+            revision,
+            queues: HashMap::new(),
+            ended: [Vec::new(), Vec::new()],
+        };
+        recording.sample_queues(since, 0, usize::MAX)?;
+        recording.file.commit(since)?;
+        recording.first_size = recording.file.size()?;
+        self.recording = Some(recording);
+        let mut periods = self.shared.periods.lock();
+        periods.open_gap = None;
+        periods.files.push(RecordedFile {
+            path: path.to_owned(),
+            since,
+            until: since,
+            cause: self.cause.take(),
+            gaps: Vec::new(),
+        });
+        Ok(())
+    }
+
+    fn fail(&mut self, error: &Error) {
+        let cause = format!("The recording could not be written: {}.", error_chain(error));
+        if self.cause.as_ref() != Some(&cause) {
+            let cluster = &self.newest.info.name;
+            tracing::error!(cluster, error = %error_chain(error), "cannot record the history; trying again");
+        }
+        let mut periods = self.shared.periods.lock();
+        let since = periods.files.last().map_or(self.seen_until, |file| file.until);
+        periods.open_gap = Some(RecordingGap { since, until: None, cause: cause.clone() });
+        drop(periods);
+        self.recording = None;
+        self.cause = Some(cause);
+        self.next_attempt = Instant::now() + RETRY_INTERVAL;
+    }
+
+    /// Begins a new file if the clock was set: the times in one file never decrease.
+    fn check_clock(&mut self) {
+        const MAX_DRIFT_MS: i64 = 1_000;
+        let (before, now) = (self.clocks, (Instant::now(), clock::now()));
+        self.clocks = now;
+        let elapsed = i64::try_from(now.0.duration_since(before.0).as_millis()).unwrap_or(i64::MAX);
+        let drift = (now.1.0 - before.1.0).saturating_sub(elapsed);
+        if drift.abs() <= MAX_DRIFT_MS {
+            return;
+        }
+        let direction = if drift > 0 { "forward" } else { "back" };
+        let cause = format!("The clock of the console was set {direction} by {} s.", drift.abs() / 1_000);
+        tracing::warn!(cluster = self.newest.info.name, "{cause} The recording continues in a new file.");
+        if let Some(mut recording) = self.recording.take() {
+            recording.file.commit(recording.until).ok();
+            let gap = RecordingGap { since: recording.until, until: None, cause: cause.clone() };
+            self.shared.periods.lock().open_gap.get_or_insert(gap);
+        }
+        self.cause = Some(cause);
+        self.seen_until = now.1;
+    }
+}
+
+impl Recording {
+    /// Writes queues that have changed since their last sample, at most so many. Each round begins with other queues.
+    fn sample_queues(&mut self, at: Timestamp, round: u64, limit: usize) -> Result<(), Error> {
+        let paths = views::queue_paths(&self.revision, "", QueueSort::Path);
+        let deleted = self.queues.keys().filter(|path| paths.binary_search(path).is_err());
+        for path in deleted.cloned().collect::<Vec<_>>() {
+            self.file.add_sample(&path, at, None)?;
+            self.queues.remove(&path);
+        }
+        let first = usize::try_from(round).unwrap_or_default() % paths.len().max(1);
+        let mut written = 0;
+        for path in paths.iter().cycle().skip(first).take(paths.len()) {
+            let Some(mut queue) = views::queue(&self.revision, path) else { continue };
+            // The samples before this one have the same depths.
+            queue.trend.clear();
+            if written < limit && self.queues.get(path) != Some(&queue) {
+                self.file.add_sample(path, at, Some(&queue))?;
+                self.queues.insert(path.clone(), queue);
+                written += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes why znodes ended in the second before this one. By now the mirror has read everything that was deleted with them.
+    fn write_causes(&mut self, mirror: &Mirror) -> Result<(), Error> {
+        let ended = std::mem::take(&mut self.ended[1]);
+        self.ended.swap(0, 1);
+        if ended.is_empty() {
+            return Ok(());
+        }
+        let actions = mirror.journal().latest(None, 1_000, is_executed_action).events;
+        let removed: HashSet<ZnodePath> = actions.into_iter().filter_map(|event| event.path).collect();
+        for (row, cause) in find_causes(&ended, &removed, |session| self.revision.owns_znodes(session)) {
+            self.file.set_cause(row, cause)?;
+        }
+        Ok(())
+    }
+}
+
+impl EndedZnode {
+    fn new(row: i64, change: ZnodeChange, newest: &Revision) -> Self {
+        let parent = change.path.parent().and_then(|parent| newest.tree.get(&parent));
+        Self {
+            row,
+            session: change.before.and_then(|znode| znode.record.stat.owner()),
+            pzxid: parent.map(|parent| parent.stat().pzxid),
+            path: change.path,
+        }
+    }
+}
+
+/// The rows of znodes with the cause of their end, if it is known.
+fn find_causes(
+    ended: &[EndedZnode],
+    removed: &HashSet<ZnodePath>,
+    owns_others: impl Fn(SessionId) -> bool,
+) -> Vec<(i64, ContenderEnd)> {
+    // ZooKeeper deletes all znodes of a session in one transaction.
+    let mut parents: HashMap<(SessionId, Zxid), HashSet<ZnodePath>> = HashMap::new();
+    for znode in ended {
+        if let (Some(session), Some(pzxid), Some(parent)) = (znode.session, znode.pzxid, znode.path.parent())
+        {
+            parents.entry((session, pzxid)).or_default().insert(parent);
+        }
+    }
+    let cause = |znode: &EndedZnode| {
+        if removed.contains(&znode.path) {
+            return Some(ContenderEnd::ConsoleAction);
+        }
+        let session = znode.session?;
+        if owns_others(session) {
+            return Some(ContenderEnd::Released);
+        }
+        let together = parents.get(&(session, znode.pzxid?))?;
+        (together.len() > 1).then_some(ContenderEnd::SessionEnded)
+    };
+    ended.iter().filter_map(|znode| Some((znode.row, cause(znode)?))).collect()
+}
+
+/// The note of an action says who did it and how it ended.
+fn is_executed_action(event: &Event) -> bool {
+    event.kind == EventKind::Action && event.note.as_ref().is_some_and(|note| note.contains(": done; "))
+}
+
+fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeChange {
+    if masks.iter().any(|mask| mask.covers(&change.path)) {
+        for znode in [&mut change.before, &mut change.after].into_iter().flatten() {
+            (znode.record.data, znode.record.readable) = (Arc::default(), false);
+        }
+    }
+    change
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cause_of_end_follows_from_other_znodes_of_session() {
+        let znode = |row: i64, path: &str, session: i64, pzxid: i64| EndedZnode {
+            row,
+            path: ZnodePath::parse(path).unwrap(),
+            session: Some(SessionId(session)),
+            pzxid: Some(Zxid(pzxid)),
+        };
+        let ended = [
+            znode(1, "/a/released", 1, 7),
+            znode(2, "/a/expired", 2, 7),
+            znode(3, "/b/expired", 2, 7),
+            znode(4, "/a/one", 3, 8),
+            znode(5, "/b/other", 3, 9),
+            znode(6, "/b/removed", 4, 9),
+        ];
+        let removed = HashSet::from([ended[5].path.clone()]);
+        let causes = find_causes(&ended, &removed, |session| session == SessionId(1));
+        let expected = [
+            (1, ContenderEnd::Released),
+            (2, ContenderEnd::SessionEnded),
+            (3, ContenderEnd::SessionEnded),
+            (6, ContenderEnd::ConsoleAction),
+        ];
+        assert_eq!(causes, expected, "4 and 5 were deleted one after the other");
+    }
+}

@@ -1,0 +1,105 @@
+//! Secrets, random ids and hashes.
+
+use std::path::Path;
+
+use sha2::{Digest as _, Sha256};
+use subtle::ConstantTimeEq as _;
+use zeroize::Zeroizing;
+
+/// A text that debug output hides, and that is overwritten in memory when it is dropped.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret(Zeroizing<String>);
+
+impl Secret {
+    const MAX_FILE_BYTES: u64 = 64 * 1024;
+
+    pub fn new(text: String) -> Self {
+        Self(Zeroizing::new(text))
+    }
+
+    /// Reads a file that contains only the secret, and that only its owner can read. Errors: what to correct.
+    pub fn from_file(path: &Path) -> Result<Self, String> {
+        let text = read_private_file(path)?;
+        let text = Zeroizing::new(text);
+        let line = text.trim_end_matches(['\n', '\r']);
+        if line.is_empty() || line.contains(['\n', '\r']) {
+            return Err(format!("`{}` must contain exactly one line, the secret", path.display()));
+        }
+        Ok(Self::new(line.to_owned()))
+    }
+
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
+    /// Compares in constant time, so that the duration reveals nothing about the secret.
+    pub fn matches(&self, text: &str) -> bool {
+        sha256(self.0.as_bytes()).ct_eq(&sha256(text.as_bytes())).into()
+    }
+}
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Secret")
+    }
+}
+
+/// Reads a file that only its owner can read. Errors: what to correct.
+pub fn read_private_file(path: &Path) -> Result<String, String> {
+    use std::os::unix::fs::PermissionsExt as _;
+    let shown = path.display();
+    let unreadable = |error: std::io::Error| format!("`{shown}` cannot be read: {error}");
+    let metadata = std::fs::metadata(path).map_err(unreadable)?;
+    if metadata.permissions().mode() & 0o077 != 0 {
+        return Err(format!("`{shown}` can be read by others; chmod 600 {shown}"));
+    }
+    if metadata.len() > Secret::MAX_FILE_BYTES {
+        return Err(format!("`{shown}` is too long"));
+    }
+    std::fs::read_to_string(path).map_err(unreadable)
+}
+
+pub fn sha256(bytes: &[u8]) -> [u8; 32] {
+    Sha256::digest(bytes).into()
+}
+
+/// 256 random bits as 64 hexadecimal digits.
+///
+/// # Panics
+/// If the operating system provides no random bits.
+#[expect(clippy::expect_used, reason = "a predictable id would be a security hole")]
+pub fn random_id() -> String {
+    let mut bytes = [0_u8; 32];
+    getrandom::fill(&mut bytes).expect("the operating system provides random bits");
+    hex::encode(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn debug_output_hides_secret() {
+        let secret = Secret::new("hunter2".into());
+        assert!(!format!("{secret:?}").contains("hunter2"));
+        assert!(secret.matches("hunter2") && !secret.matches("hunter") && !secret.matches(""));
+    }
+
+    #[test]
+    fn file_that_others_can_read_is_rejected() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("secret");
+        std::fs::write(&path, "s3cret\n").unwrap();
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
+        assert!(Secret::from_file(&path).unwrap_err().contains("chmod 600"));
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
+        assert!(Secret::from_file(&path).unwrap().matches("s3cret"));
+    }
+
+    #[test]
+    fn random_ids_differ() {
+        assert_eq!(random_id().len(), 64);
+        assert_ne!(random_id(), random_id());
+    }
+}

@@ -1,0 +1,297 @@
+//! Finds out who is behind each session: its client's address, when it expires, and what it watches.
+//!
+//! All servers are queried at once, but only while a page needs it and once a minute for the recorder, and at most every five seconds. Watches are queried only for the
+//! locks of open pages, for directories that may be locks, and before a lock is released by force.
+
+mod admin_server;
+mod demand;
+#[cfg(test)]
+mod fixtures;
+mod four_letter;
+mod merge;
+mod responses;
+mod server;
+mod server_clock;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{FuturesUnordered, StreamExt};
+use prometheus_client::metrics::counter::Counter;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+use zooscope_model::{LockWatches, SessionReport};
+use zooscope_protocol::{ClientInfo, SessionId, Timestamp, ZnodePath};
+
+pub use demand::Demand;
+
+use crate::clock;
+use crate::config::Cluster;
+use crate::mirror::Mirror;
+use admin_server::AdminClient;
+use demand::RequestedInfo;
+use merge::{OwnSession, SessionMerger};
+use responses::{WatchFilter, Watchers, belongs_to_lock};
+use server::{PolledServer, ServerAnswer, WatchersResult};
+
+/// The shortest time between two queries for sessions.
+pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The shortest time between two queries for watches.
+pub const WATCHES_INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest time between two queries for the watches of directories that may be locks.
+const CANDIDATES_INTERVAL: Duration = Duration::from_secs(30);
+const MAX_CANDIDATES: usize = 64;
+/// When the first answers are published although some servers have not answered yet.
+const PARTIAL_RESULTS_AFTER: Duration = Duration::from_secs(1);
+/// When a report is discarded: by then, its addresses may belong to other clients.
+const MAX_AGE: Duration = Duration::from_secs(60);
+const OWN_SESSION_TIMEOUT: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Clone, Default)]
+pub struct QueryCounts {
+    pub requests: Counter,
+    pub failures: Counter,
+}
+
+/// Queries the servers of one cluster. The mirror's follower publishes the reports.
+#[derive(Debug)]
+pub struct SessionPoller {
+    chroot: ZnodePath,
+    mirror: Mirror,
+    demand: Demand,
+    reports: watch::Sender<Arc<SessionReport>>,
+    servers: Vec<PolledServer>,
+    /// The last answer of each server.
+    answers: Vec<ServerAnswer>,
+    merger: SessionMerger,
+    clients: BTreeMap<SessionId, ClientInfo>,
+    /// When the sessions were last queried, by both clocks.
+    sessions_at: Option<(Instant, Timestamp)>,
+    watches_at: Option<Instant>,
+    watches: BTreeMap<ZnodePath, LockWatches>,
+    /// When the watches of each lock were last queried.
+    watches_queried: BTreeMap<ZnodePath, Instant>,
+    /// For each server, why its watches are unknown.
+    watch_errors: Vec<Option<String>>,
+    candidates_at: Option<Instant>,
+    /// Selects the next candidates if there are more than fit into a query.
+    candidate_rounds: usize,
+}
+
+#[derive(Debug, Default)]
+struct DueQueries {
+    sessions: bool,
+    locks: Vec<ZnodePath>,
+    /// Directories that may be locks, which their watches show.
+    candidates: Vec<ZnodePath>,
+}
+
+impl SessionPoller {
+    /// Returns also the receiver of its reports.
+    pub fn new(
+        cluster: &Cluster,
+        mirror: Mirror,
+        demand: Demand,
+        counts: &QueryCounts,
+    ) -> (Self, watch::Receiver<Arc<SessionReport>>) {
+        let (reports, receiver) = watch::channel(Arc::default());
+        let client = AdminClient::default();
+        let connect = &cluster.mirror_access.connect;
+        let poller = Self {
+            chroot: connect.chroot().clone(),
+            mirror,
+            demand,
+            reports,
+            servers: connect
+                .servers()
+                .map(|server| PolledServer::new(server, cluster, &client, counts))
+                .collect(),
+            answers: connect.servers().map(ServerAnswer::pending).collect(),
+            merger: SessionMerger::default(),
+            clients: BTreeMap::new(),
+            sessions_at: None,
+            watches_at: None,
+            watches: BTreeMap::new(),
+            watches_queried: BTreeMap::new(),
+            watch_errors: vec![None; connect.servers().len()],
+            candidates_at: None,
+            candidate_rounds: 0,
+        };
+        (poller, receiver)
+    }
+
+    pub async fn run(mut self, cancel: CancellationToken) {
+        loop {
+            let requested = self.demand.current(Instant::now());
+            let due = self.due_queries(&requested);
+            if due.sessions || !due.locks.is_empty() {
+                tokio::select! {
+                    () = cancel.cancelled() => return,
+                    () = self.query_servers(due) => {}
+                }
+                continue;
+            }
+            let next = self.next_poll(&requested);
+            let demand = self.demand.clone();
+            tokio::select! {
+                () = cancel.cancelled() => return,
+                () = demand.wait_for_request() => {}
+                () = sleep_until_option(next) => self.discard_old(),
+            }
+        }
+    }
+
+    /// Watches are queried together with the sessions, so that both are of the same age. Only a lock whose page was opened since then
+    /// is queried earlier.
+    fn due_queries(&self, requested: &RequestedInfo) -> DueQueries {
+        let is_due = |at: Option<Instant>, interval: Duration| at.is_none_or(|at| at.elapsed() >= interval);
+        let sessions = requested.sessions && is_due(self.sessions_at.map(|(at, _)| at), POLL_INTERVAL);
+        if !is_due(self.watches_at, WATCHES_INTERVAL) {
+            return DueQueries { sessions, ..DueQueries::default() };
+        }
+        let mut candidates = Vec::new();
+        if sessions && is_due(self.candidates_at, CANDIDATES_INTERVAL) {
+            candidates = self.mirror.current().lock_candidates();
+            let first = self.candidate_rounds.wrapping_mul(MAX_CANDIDATES) % candidates.len().max(1);
+            candidates.rotate_left(first);
+            candidates.truncate(MAX_CANDIDATES);
+        }
+        let is_lock_due = |path: &ZnodePath| is_due(self.watches_queried_at(requested, path), POLL_INTERVAL);
+        let watches = sessions || requested.locks.iter().any(is_lock_due);
+        DueQueries { sessions, locks: if watches { requested.locks.clone() } else { Vec::new() }, candidates }
+    }
+
+    /// When the watches of a lock were last queried; `None` if that is too long ago for an action.
+    fn watches_queried_at(&self, requested: &RequestedInfo, path: &ZnodePath) -> Option<Instant> {
+        let is_recent = self.watches.get(path).is_some_and(|watches| watches.at >= requested.watches_since);
+        self.watches_queried.get(path).copied().filter(|_| is_recent)
+    }
+
+    /// When to query or to discard next, unless there is a new request before.
+    fn next_poll(&self, requested: &RequestedInfo) -> Option<Instant> {
+        let sessions_at = self.sessions_at.map(|(at, _)| at);
+        let sessions = sessions_at.filter(|_| requested.sessions).map(|at| at + POLL_INTERVAL);
+        let watches =
+            requested.locks.iter().filter_map(|path| match self.watches_queried_at(requested, path) {
+                Some(at) => Some(at + POLL_INTERVAL),
+                None => self.watches_at.map(|at| at + WATCHES_INTERVAL),
+            });
+        let discard = sessions_at.filter(|_| self.has_report()).map(|at| at + MAX_AGE);
+        watches.chain(sessions).chain(discard).min()
+    }
+
+    fn has_report(&self) -> bool {
+        !self.reports.borrow().sources.is_empty()
+    }
+
+    fn discard_old(&mut self) {
+        if self.has_report() && self.sessions_at.is_none_or(|(at, _)| at.elapsed() >= MAX_AGE) {
+            self.watches.clear();
+            self.watches_queried.clear();
+            self.reports.send_replace(Arc::default());
+        }
+    }
+
+    /// Publishes the answers when all servers have answered, and once before if that takes long.
+    async fn query_servers(&mut self, due: DueQueries) {
+        let own = self.own_session().await;
+        let (now, wall) = (Instant::now(), clock::now());
+        if due.sessions {
+            self.sessions_at = Some((now, wall));
+            self.answers = self.servers.iter().map(|server| ServerAnswer::pending(&server.server)).collect();
+        }
+        if !due.candidates.is_empty() {
+            self.candidates_at = Some(now);
+            self.candidate_rounds = self.candidate_rounds.wrapping_add(1);
+        }
+        let locks = [due.locks, due.candidates].concat();
+        if !locks.is_empty() {
+            self.watches_at = Some(now);
+            self.watches_queried = locks.iter().map(|lock| (lock.clone(), now)).collect();
+        }
+        let filter = &WatchFilter { chroot: self.chroot.clone(), locks };
+        let mut watchers: Vec<Option<WatchersResult>> = self.servers.iter().map(|_| None).collect();
+        // Moved out of `self`, so that answers can be published while other servers are still being queried.
+        let mut servers = std::mem::take(&mut self.servers);
+        let queries = servers.iter_mut().enumerate().map(|(index, server)| async move {
+            let answer = if due.sessions { Some(server.sessions().await) } else { None };
+            let watchers = if filter.locks.is_empty() { None } else { Some(server.watches(filter).await) };
+            (index, answer, watchers)
+        });
+        let mut queries: FuturesUnordered<_> = queries.collect();
+        let mut published = false;
+        loop {
+            tokio::select! {
+                next = queries.next() => {
+                    let Some((index, answer, found)) = next else { break };
+                    if let Some(answer) = answer {
+                        self.answers[index] = answer;
+                    }
+                    watchers[index] = found;
+                }
+                () = sleep_until(now + PARTIAL_RESULTS_AFTER), if !published => {
+                    published = true;
+                    // Without the watches: if some are missing, clients seem to wait for nothing.
+                    self.publish(due.sessions, own);
+                }
+            }
+        }
+        drop(queries);
+        self.servers = servers;
+        if !filter.locks.is_empty() {
+            self.store_watches(&filter.locks, watchers, wall);
+        }
+        self.publish(due.sessions, own);
+    }
+
+    /// The console's own session, after a request. Its expiry shows what a server's clock says now.
+    async fn own_session(&self) -> Option<OwnSession> {
+        let session = self.mirror.session()?;
+        timeout(OWN_SESSION_TIMEOUT, session.stat(&ZnodePath::root())).await.ok()?.ok()?;
+        let timeout_ms = i64::try_from(session.timeout().as_millis()).ok()?;
+        Some(OwnSession { id: session.id(), timeout_ms })
+    }
+
+    fn store_watches(&mut self, locks: &[ZnodePath], watchers: Vec<Option<WatchersResult>>, at: Timestamp) {
+        let complete = watchers.iter().all(|result| matches!(result, Some(Ok(_))));
+        let mut all = Watchers::new();
+        for (path, sessions) in watchers.iter().flatten().flatten().flatten() {
+            all.entry(path.clone()).or_default().extend(sessions);
+        }
+        let watches_of = |lock: &ZnodePath| {
+            let own = all.iter().filter(|(path, _)| belongs_to_lock(lock, path.as_str()));
+            let by_path = own.map(|(path, sessions)| (path.clone(), sessions.clone())).collect();
+            (lock.clone(), LockWatches { at, complete, by_path })
+        };
+        self.watches = locks.iter().map(watches_of).collect();
+        self.watch_errors = watchers.into_iter().map(|result| result.and_then(Result::err)).collect();
+    }
+
+    fn publish(&mut self, merge: bool, own: Option<OwnSession>) {
+        if merge {
+            self.clients = self.merger.merge(&self.answers, own, (Instant::now(), clock::now()));
+        }
+        let sources = self.answers.iter().zip(&self.watch_errors).map(|(answer, watch_error)| {
+            let mut source = answer.source.clone();
+            if !self.watches.is_empty() && source.problem.is_none() {
+                source.problem.clone_from(watch_error);
+            }
+            source
+        });
+        self.reports.send_replace(Arc::new(SessionReport {
+            at: self.sessions_at.map(|(_, wall)| wall).unwrap_or_default(),
+            clients: self.clients.clone(),
+            sources: sources.collect(),
+            watches: self.watches.clone(),
+        }));
+    }
+}
+
+async fn sleep_until_option(at: Option<Instant>) {
+    match at {
+        Some(at) => sleep_until(at).await,
+        None => std::future::pending().await,
+    }
+}

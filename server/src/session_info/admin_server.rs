@@ -1,0 +1,338 @@
+//! Queries the AdminServer, which answers over HTTP in JSON (<https://zookeeper.apache.org/doc/r3.8.0/zookeeperAdmin.html#sc_adminserver>).
+//! The formats are those of `Commands.java`, 3.5 to 3.9. Session ids are signed 64-bit numbers.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::StatusCode;
+use futures::StreamExt as _;
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use serde::Deserialize;
+use zooscope_protocol::SessionId;
+
+use super::responses::{
+    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, QueryError, SessionDump,
+    WatchFilter, Watchers, normalize_address, printable_word,
+};
+
+/// Shorter than the 30 s after which Jetty closes an idle connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The HTTP client for all AdminServers.
+#[derive(Debug, Clone)]
+pub(super) struct AdminClient(Client<HttpConnector, Body>);
+
+/// The AdminServer of one server.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct AdminServer<'a> {
+    pub(super) client: &'a AdminClient,
+    /// Such as `http://10.0.0.1:8080/commands`.
+    pub(super) url: &'a str,
+}
+
+impl Default for AdminClient {
+    fn default() -> Self {
+        let builder = &mut Client::builder(TokioExecutor::new());
+        Self(builder.pool_max_idle_per_host(2).pool_idle_timeout(IDLE_TIMEOUT).build_http())
+    }
+}
+
+impl AdminServer<'_> {
+    /// The client port of the server that this AdminServer belongs to; `None` if that has only a port for TLS.
+    pub(super) async fn client_port(self) -> Result<Option<u16>, QueryError> {
+        self.query("configuration", MAX_ANSWER_MIB, |answer: Configuration| {
+            u16::try_from(answer.client_port).ok().filter(|port| *port > 0)
+        })
+        .await
+    }
+
+    /// The connections of this server that have a session.
+    pub(super) async fn connections(self) -> Result<Vec<ClientConnection>, QueryError> {
+        self.query("connections", MAX_ANSWER_MIB, Connections::into_client_connections).await
+    }
+
+    /// The sessions of the ensemble.
+    pub(super) async fn dump(self) -> Result<SessionDump, QueryError> {
+        self.query("dump", MAX_ANSWER_MIB, SessionsByExpiry::into_dump).await
+    }
+
+    /// The watches on this server that match the filter.
+    pub(super) async fn watches(self, filter: &WatchFilter) -> Result<Watchers, QueryError> {
+        let total = self
+            .query("watch_summary", MAX_ANSWER_MIB, |answer: WatchSummary| answer.num_total_watches)
+            .await?;
+        if total > MAX_WATCHES {
+            return Err(QueryError::TooManyWatches(total));
+        }
+        let filter = filter.clone();
+        let watchers = move |answer: WatchesByPath| answer.watchers(&filter);
+        self.query("watches_by_path", MAX_WATCHES_ANSWER_MIB, watchers).await
+    }
+
+    async fn query<T, U>(
+        self,
+        command: &'static str,
+        max_mib: usize,
+        convert: impl FnOnce(T) -> U + Send + 'static,
+    ) -> Result<U, QueryError>
+    where
+        T: for<'de> Deserialize<'de> + 'static,
+        U: Send + 'static,
+    {
+        let uri = format!("{}/{command}", self.url).parse().map_err(|_| QueryError::Unreachable)?;
+        let response = self.client.0.get(uri).await.map_err(|_| QueryError::Unreachable)?;
+        match response.status() {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Err(QueryError::NotAllowed),
+            StatusCode::NOT_FOUND => return Err(QueryError::InvalidAnswer),
+            _ => {}
+        }
+        let mut chunks = Body::new(response.into_body()).into_data_stream();
+        let mut body = Vec::new();
+        while let Some(chunk) = chunks.next().await {
+            body.extend_from_slice(&chunk.map_err(|_| QueryError::Unreachable)?);
+            if body.len() > max_mib * 1024 * 1024 {
+                return Err(QueryError::AnswerTooLong(max_mib));
+            }
+        }
+        // Parsing a hundred thousand connections would block other tasks.
+        let parsing = tokio::task::spawn_blocking(move || parse(command, &body).map(convert));
+        parsing.await.unwrap_or(Err(QueryError::InvalidAnswer))
+    }
+}
+
+fn parse<T: for<'de> Deserialize<'de>>(command: &str, body: &[u8]) -> Result<T, QueryError> {
+    let envelope: Envelope = serde_json::from_slice(body).map_err(|_| QueryError::InvalidAnswer)?;
+    if envelope.command != command {
+        return Err(QueryError::InvalidAnswer);
+    }
+    if envelope.error.is_some() {
+        // "This ZooKeeper instance is not currently serving requests", "server is not initialized".
+        return Err(QueryError::NotServing);
+    }
+    serde_json::from_slice(body).map_err(|_| QueryError::InvalidAnswer)
+}
+
+/// The fields that every answer has.
+#[derive(Debug, Deserialize)]
+struct Envelope {
+    command: String,
+    error: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Configuration {
+    /// -1 if there is only a port for TLS.
+    client_port: i32,
+}
+
+#[derive(Debug, Deserialize)]
+struct Connections {
+    connections: Vec<Connection>,
+    #[serde(default)]
+    secure_connections: Option<Vec<Connection>>,
+}
+
+/// As `ServerCnxn.getConnectionInfo(false)` returns it.
+#[derive(Debug, Deserialize)]
+struct Connection {
+    remote_socket_address: Option<String>,
+    session_id: Option<i64>,
+    session_timeout: Option<u32>,
+    last_operation: Option<String>,
+}
+
+/// Sessions by the server's monotonic clock. Followers report none.
+#[derive(Debug, Deserialize)]
+struct SessionsByExpiry {
+    expiry_time_to_session_ids: BTreeMap<i64, Vec<i64>>,
+}
+
+#[derive(Debug, Deserialize)]
+struct WatchSummary {
+    num_total_watches: u64,
+}
+
+#[derive(Debug, Deserialize)]
+struct WatchesByPath {
+    path_to_session_ids: HashMap<String, Vec<i64>>,
+}
+
+impl Connections {
+    fn into_client_connections(self) -> Vec<ClientConnection> {
+        let secure = self.secure_connections.unwrap_or_default();
+        self.connections.into_iter().chain(secure).filter_map(Connection::into_client_connection).collect()
+    }
+}
+
+impl Connection {
+    fn into_client_connection(self) -> Option<ClientConnection> {
+        Some(ClientConnection {
+            session: self.session_id.filter(|id| *id != 0).map(SessionId)?,
+            client: normalize_address(&self.remote_socket_address?)?,
+            timeout_ms: self.session_timeout,
+            last_operation: self.last_operation.as_deref().and_then(printable_word),
+        })
+    }
+}
+
+impl SessionsByExpiry {
+    fn into_dump(self) -> SessionDump {
+        let expiries = self.expiry_time_to_session_ids.into_iter();
+        let by_session = |(at, ids): (i64, Vec<i64>)| ids.into_iter().map(move |id| (SessionId(id), at));
+        SessionDump { expiries: expiries.flat_map(by_session).collect(), ..SessionDump::default() }
+    }
+}
+
+impl WatchesByPath {
+    fn watchers(self, filter: &WatchFilter) -> Watchers {
+        let watches = self.path_to_session_ids.into_iter();
+        let matching = watches.filter_map(|(path, ids)| {
+            Some((filter.matching_path(&path)?, ids.into_iter().map(SessionId).collect()))
+        });
+        matching.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::routing::get;
+    use zooscope_protocol::ZnodePath;
+
+    use super::*;
+    use crate::session_info::fixtures;
+
+    /// An HTTP server that answers every command with the same body.
+    async fn start_server(status: StatusCode, body: Vec<u8>) -> String {
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let router = Router::new().route("/commands/{command}", get(move || async move { (status, body) }));
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        format!("http://{address}/commands")
+    }
+
+    #[tokio::test]
+    async fn invalid_answers_are_rejected() {
+        let client = AdminClient::default();
+        let filter = WatchFilter { chroot: ZnodePath::root(), locks: Vec::new() };
+        for (status, body, error) in [
+            (StatusCode::OK, &b"<html></html>"[..], QueryError::InvalidAnswer),
+            (StatusCode::OK, b"{}", QueryError::InvalidAnswer),
+            (StatusCode::OK, b"{\"command\":\"dump\",\"error\":null}", QueryError::InvalidAnswer),
+            (StatusCode::OK, b"\xff", QueryError::InvalidAnswer),
+            (StatusCode::NOT_FOUND, b"", QueryError::InvalidAnswer),
+            (StatusCode::FORBIDDEN, b"", QueryError::NotAllowed),
+        ] {
+            let url = start_server(status, body.to_vec()).await;
+            let server = AdminServer { client: &client, url: &url };
+            assert_eq!(server.connections().await, Err(error));
+            assert_eq!(server.dump().await, Err(error));
+            assert_eq!(server.watches(&filter).await, Err(error));
+        }
+        let nobody = AdminServer { client: &client, url: "http://127.0.0.1:1/commands" };
+        assert_eq!(nobody.dump().await, Err(QueryError::Unreachable));
+    }
+
+    #[tokio::test]
+    async fn endless_answer_is_rejected() {
+        let url = start_server(StatusCode::OK, vec![b' '; 17 * 1024 * 1024]).await;
+        let server = AdminServer { client: &AdminClient::default(), url: &url };
+        assert_eq!(server.dump().await, Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB)));
+    }
+
+    #[test]
+    fn server_without_quorum_is_not_serving() {
+        let body = br#"{"command":"dump","error":"server is not initialized"}"#;
+        assert_eq!(parse::<SessionsByExpiry>("dump", body).err(), Some(QueryError::NotServing));
+        let body = fixtures::read("zk-3.8.0/admin-leader.json");
+        assert_eq!(parse::<SessionsByExpiry>("leader", body.as_bytes()).err(), Some(QueryError::NotServing));
+    }
+
+    #[test]
+    fn recorded_answers_parse_only_as_their_own_command() {
+        for (name, text) in fixtures::read_all() {
+            let body = text.as_bytes();
+            let is = |command: &str| name.ends_with(&format!("admin-{command}.json"));
+            let connections = parse::<Connections>("connections", body);
+            assert_eq!(connections.is_ok(), is("connections"), "{name}");
+            assert_eq!(parse::<SessionsByExpiry>("dump", body).is_ok(), is("dump"), "{name}");
+            let watches = parse::<WatchesByPath>("watches_by_path", body);
+            assert_eq!(watches.is_ok(), is("watches_by_path"), "{name}");
+            let summary = parse::<WatchSummary>("watch_summary", body);
+            assert_eq!(summary.is_ok(), is("watch_summary"), "{name}");
+        }
+    }
+
+    fn describe_connections(text: &str) -> Vec<String> {
+        let answer: Connections = serde_json::from_str(text).unwrap();
+        fixtures::format_connections(answer.into_client_connections())
+    }
+
+    #[test]
+    fn recorded_connections_are_read() {
+        for (server, expected) in fixtures::CONNECTIONS {
+            let answer = fixtures::read(&format!("{server}admin-connections.json"));
+            assert_eq!(describe_connections(&answer), expected, "{server}");
+        }
+    }
+
+    #[test]
+    fn tls_connections_and_negative_session_ids_are_read() {
+        let text = r#"{"connections": [{"remote_socket_address": "10.0.0.1:1", "session_id": 0}],
+            "secure_connections": [{"remote_socket_address": "/10.0.0.2:7", "session_id": -72057594037927935,
+            "session_timeout": 4000, "last_operation": "PING"}], "command": "connections", "error": null}"#;
+        assert_eq!(describe_connections(text), ["0xff00000000000001 10.0.0.2:7 4000 PING"]);
+    }
+
+    fn describe_dump(name: &str) -> Vec<String> {
+        let expiries: SessionsByExpiry = serde_json::from_str(&fixtures::read(name)).expect(name);
+        expiries.into_dump().expiries.iter().map(|(session, at)| format!("{session} {at}")).collect()
+    }
+
+    #[test]
+    fn recorded_dumps_are_read() {
+        assert_eq!(
+            describe_dump("zk-3.8.0/admin-dump.json"),
+            [
+                "0x010000097ebb0146 2470000",
+                "0x010000097ebb0147 2460000",
+                "0x010000097ebb0148 2460000",
+                "0x010000097ebb0149 2461000",
+            ]
+        );
+        assert_eq!(describe_dump("zk-3.9.3/admin-dump.json").len(), 4);
+        assert_eq!(describe_dump("zk-3.8.0-ensemble/server1-follower-admin-dump.json"), [""; 0]);
+        assert_eq!(describe_dump("zk-3.8.0-ensemble/server2-follower-admin-dump.json"), [""; 0]);
+        assert_eq!(
+            describe_dump("zk-3.8.0-ensemble/server3-leader-admin-dump.json"),
+            ["0x01000025fb8e0000 2506000", "0x02000025fb8e0000 2507000", "0x03000025fba20000 2507000"]
+        );
+    }
+
+    fn describe_watches(server: &str, lock: &str) -> Vec<String> {
+        let answer = fixtures::read(&format!("{server}admin-watches_by_path.json"));
+        let watches: WatchesByPath = serde_json::from_str(&answer).expect(server);
+        let filter = WatchFilter { chroot: ZnodePath::root(), locks: vec![ZnodePath::parse(lock).unwrap()] };
+        fixtures::format_watchers(&watches.watchers(&filter))
+    }
+
+    #[test]
+    fn recorded_watches_are_read() {
+        for (server, expected) in fixtures::WATCHES {
+            assert_eq!(describe_watches(server, "/locks"), expected, "{server}");
+        }
+        assert_eq!(describe_watches("zk-3.8.0/", "/locks/orders").len(), 2);
+        assert_eq!(describe_watches("zk-3.8.0/", "/locks/other"), [""; 0]);
+    }
+
+    #[test]
+    fn recorded_watch_summaries_are_read() {
+        for name in ["zk-3.8.0/admin-watch_summary.json", "zk-3.9.3/admin-watch_summary.json"] {
+            let summary: WatchSummary = serde_json::from_str(&fixtures::read(name)).expect(name);
+            assert_eq!(summary.num_total_watches, 2);
+        }
+    }
+}

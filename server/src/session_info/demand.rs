@@ -1,0 +1,136 @@
+//! Which session details are needed now. The servers are queried only for these.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use zooscope_protocol::{Timestamp, View, ZnodePath};
+
+/// How long a request counts. Open pages renew theirs with each heartbeat.
+const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
+/// The most locks whose watches are queried at once.
+const MAX_LOCKS: usize = 64;
+
+/// Requests session details for views and actions.
+#[derive(Debug, Clone, Default)]
+pub struct Demand(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    requests: Mutex<Requests>,
+    changed: Notify,
+}
+
+/// When each detail was last requested.
+#[derive(Debug, Default)]
+struct Requests {
+    sessions: Option<Instant>,
+    locks: BTreeMap<ZnodePath, Instant>,
+    watches_since: Timestamp,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct RequestedInfo {
+    pub(super) sessions: bool,
+    /// Locks whose watches are requested.
+    pub(super) locks: Vec<ZnodePath>,
+    /// Watches that were reported earlier must be queried again.
+    pub(super) watches_since: Timestamp,
+}
+
+impl Demand {
+    /// Requests the details that a view shows. Most views show none.
+    pub fn request(&self, view: &View) {
+        self.request_at(view, Instant::now());
+    }
+
+    fn request_at(&self, view: &View, now: Instant) {
+        let lock = match view {
+            View::Sessions { .. }
+            | View::Session { .. }
+            | View::Waits
+            | View::Overview
+            | View::Locks { .. } => None,
+            View::Lock { path } => Some(path),
+            _ => return,
+        };
+        self.request_watches(lock, Timestamp::default(), now);
+    }
+
+    /// Requests the watches of these locks as they are at the time `since` or later.
+    pub(crate) fn request_watches<'a>(
+        &self,
+        locks: impl IntoIterator<Item = &'a ZnodePath>,
+        since: Timestamp,
+        now: Instant,
+    ) {
+        let mut requests = self.0.requests.lock();
+        requests.sessions = Some(now);
+        requests.watches_since = requests.watches_since.max(since);
+        for path in locks {
+            requests.locks.insert(path.clone(), now);
+            if requests.locks.len() > MAX_LOCKS
+                && let Some((oldest, _)) = requests.locks.iter().min_by_key(|(_, at)| **at)
+            {
+                let oldest = oldest.clone();
+                requests.locks.remove(&oldest);
+            }
+        }
+        drop(requests);
+        self.0.changed.notify_one();
+    }
+
+    pub(super) fn current(&self, now: Instant) -> RequestedInfo {
+        let mut requests = self.0.requests.lock();
+        requests.locks.retain(|_, at| now.duration_since(*at) < REQUEST_LIFETIME);
+        RequestedInfo {
+            sessions: requests.sessions.is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME),
+            locks: requests.locks.keys().cloned().collect(),
+            watches_since: requests.watches_since,
+        }
+    }
+
+    pub(super) async fn wait_for_request(&self) {
+        self.0.changed.notified().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lock(number: usize) -> View {
+        View::Lock { path: ZnodePath::parse(&format!("/l/{number:03}")).unwrap() }
+    }
+
+    #[test]
+    fn request_expires() {
+        let demand = Demand::default();
+        let start = Instant::now();
+        demand.request_at(&View::Status, start);
+        demand.request_at(&View::Node { path: ZnodePath::root() }, start);
+        assert_eq!(demand.current(start), RequestedInfo::default());
+        demand.request_at(&View::Waits, start);
+        assert_eq!(demand.current(start), RequestedInfo { sessions: true, ..RequestedInfo::default() });
+        let later = start + REQUEST_LIFETIME / 2;
+        demand.request_at(&lock(7), later);
+        assert_eq!(demand.current(later).locks.len(), 1);
+        assert!(demand.current(start + REQUEST_LIFETIME).sessions);
+        assert_eq!(demand.current(later + REQUEST_LIFETIME), RequestedInfo::default());
+    }
+
+    #[test]
+    fn latest_locks_are_kept() {
+        let demand = Demand::default();
+        let start = Instant::now();
+        for number in 0..MAX_LOCKS + 10 {
+            demand.request_at(&lock(number), start + Duration::from_millis(number as u64));
+        }
+        let locks = demand.current(start).locks;
+        assert_eq!(locks.len(), MAX_LOCKS);
+        assert_eq!(locks[0].as_str(), "/l/010");
+    }
+}

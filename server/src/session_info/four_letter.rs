@@ -1,0 +1,485 @@
+//! Sends four-letter words to the client port (<https://zookeeper.apache.org/doc/r3.8.0/zookeeperAdmin.html#sc_4lw>). The server
+//! answers in lines and closes the connection. It answers only the words of `4lw.commands.whitelist`, by default `srvr` alone.
+//!
+//! The formats are those of ZooKeeper 3.4 to 3.9.
+
+use chrono::NaiveDateTime;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use zooscope_protocol::{SessionId, ZnodePath};
+
+use super::responses::{
+    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, QueryError, SessionDump,
+    WatchFilter, Watchers, normalize_address, printable_word,
+};
+use crate::zookeeper::Server;
+
+/// Queries one server.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct FourLetterWords<'a>(pub(super) &'a Server);
+
+impl FourLetterWords<'_> {
+    /// The connections of this server that have a session.
+    pub(super) async fn connections(self) -> Result<Vec<ClientConnection>, QueryError> {
+        let mut parser = ConnectionsParser::default();
+        self.query("cons", MAX_ANSWER_MIB, |line| parser.push_line(line)).await?;
+        parser.finish().ok_or(QueryError::InvalidAnswer)
+    }
+
+    /// The sessions of the ensemble.
+    pub(super) async fn dump(self) -> Result<SessionDump, QueryError> {
+        let mut parser = DumpParser::default();
+        self.query("dump", MAX_ANSWER_MIB, |line| parser.push_line(line)).await?;
+        parser.finish().ok_or(QueryError::InvalidAnswer)
+    }
+
+    /// The watches on this server that match the filter.
+    pub(super) async fn watches(self, filter: &WatchFilter) -> Result<Watchers, QueryError> {
+        let mut total = None;
+        match self.query("wchs", 1, |line| total = total.or(total_watches(line))).await {
+            Ok(()) | Err(QueryError::NotAllowed) => {}
+            Err(error) => return Err(error),
+        }
+        if let Some(total) = total.filter(|total| *total > MAX_WATCHES) {
+            return Err(QueryError::TooManyWatches(total));
+        }
+        let mut parser = WatchesParser::new(filter);
+        self.query("wchp", MAX_WATCHES_ANSWER_MIB, |line| parser.push_line(line)).await?;
+        parser.finish().ok_or(QueryError::InvalidAnswer)
+    }
+
+    /// Passes on each line of the answer, so that a long answer takes little memory.
+    async fn query(
+        self,
+        word: &str,
+        max_mib: usize,
+        mut on_line: impl FnMut(&str),
+    ) -> Result<(), QueryError> {
+        let unreachable = |_| QueryError::Unreachable;
+        let mut stream =
+            TcpStream::connect((self.0.host.as_str(), self.0.port)).await.map_err(unreachable)?;
+        stream.write_all(word.as_bytes()).await.map_err(unreachable)?;
+        let mut answer = BufReader::new(stream.take(max_mib as u64 * 1024 * 1024));
+        let mut bytes = Vec::new();
+        let mut first = true;
+        while answer.read_until(b'\n', &mut bytes).await.map_err(unreachable)? > 0 {
+            let line = String::from_utf8_lossy(&bytes);
+            let line = line.trim_end_matches(['\n', '\r']);
+            if std::mem::take(&mut first) {
+                check_first_line(line)?;
+            }
+            on_line(line);
+            bytes.clear();
+        }
+        match (first, answer.into_inner().limit()) {
+            (true, _) => Err(QueryError::Unreachable),
+            (_, 0) => Err(QueryError::AnswerTooLong(max_mib)),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Detects the texts of `NopCommand` and `ServerCnxn.ZK_NOT_SERVING`.
+fn check_first_line(line: &str) -> Result<(), QueryError> {
+    if line.contains("is not executed because it is not in the whitelist") {
+        Err(QueryError::NotAllowed)
+    } else if line.contains("is not currently serving requests") {
+        Err(QueryError::NotServing)
+    } else {
+        Ok(())
+    }
+}
+
+/// Parses `cons`, one connection a line (`ServerCnxn.dumpConnectionInfo`). The answer lists at least the connection of this query,
+/// which has no session.
+#[derive(Debug, Default)]
+struct ConnectionsParser {
+    connections: Vec<ClientConnection>,
+    is_valid: bool,
+}
+
+impl ConnectionsParser {
+    fn push_line(&mut self, line: &str) {
+        if let Some(connection) = parse_connection(line) {
+            self.is_valid = true;
+            self.connections.extend(connection);
+        }
+    }
+
+    fn finish(self) -> Option<Vec<ClientConnection>> {
+        self.is_valid.then_some(self.connections)
+    }
+}
+
+/// Parses ` /ADDRESS[OPS](queued=…,sid=0x…,lop=…,to=…,…)`. Returns `Some(None)` for a connection without a session.
+fn parse_connection(line: &str) -> Option<Option<ClientConnection>> {
+    let (head, fields) = line.trim().strip_suffix(')')?.rsplit_once("](")?;
+    // An IPv6 address has brackets too.
+    let (client, _) = head.rsplit_once('[')?;
+    let client = normalize_address(client)?;
+    let field = |name: &str| fields.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
+    field("queued")?;
+    let Some(session) = field("sid").and_then(|sid| sid.parse().ok()) else { return Some(None) };
+    Some(Some(ClientConnection {
+        session,
+        client,
+        timeout_ms: field("to").and_then(|timeout| timeout.parse().ok()),
+        last_operation: field("lop").and_then(printable_word),
+    }))
+}
+
+/// Parses `dump`: the sessions, with expiries on the leader and timeouts on a follower (`SessionTrackerImpl.dumpSessions`,
+/// `LearnerSessionTracker.dumpSessions`), then the ephemeral znodes, then since 3.5 the connections of this server.
+#[derive(Debug, Default)]
+struct DumpParser {
+    section: Section,
+    dump: SessionDump,
+    /// The expiry of the sessions that follow.
+    expiry: Option<i64>,
+    is_valid: bool,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Section {
+    #[default]
+    Preamble,
+    Sessions,
+    Ephemerals,
+    Connections,
+}
+
+impl DumpParser {
+    fn push_line(&mut self, line: &str) {
+        match line {
+            "SessionTracker dump:" => (self.section, self.is_valid) = (Section::Sessions, true),
+            "ephemeral nodes dump:" => self.section = Section::Ephemerals,
+            "Connections dump:" => {
+                self.section = Section::Connections;
+                self.dump.connections.get_or_insert_default();
+            }
+            _ => match self.section {
+                Section::Preamble | Section::Ephemerals => {}
+                Section::Sessions => self.push_session(line),
+                Section::Connections => {
+                    self.dump.connections.get_or_insert_default().extend(parse_dump_connection(line));
+                }
+            },
+        }
+    }
+
+    fn finish(self) -> Option<SessionDump> {
+        self.is_valid.then_some(self.dump)
+    }
+
+    fn push_session(&mut self, line: &str) {
+        if let Some((_, date)) = line.split_once(" expire at ") {
+            self.expiry = parse_java_date(date.trim_end_matches(':'));
+        } else if let Some(session) = line.strip_prefix('\t').and_then(|id| id.trim().parse().ok()) {
+            if let Some(expiry) = self.expiry {
+                self.dump.expiries.insert(session, expiry);
+            }
+        } else if let Some((session, timeout)) = line.split_once('\t')
+            && let Ok(session) = session.parse()
+            && let Some(Ok(timeout)) = timeout.strip_suffix("ms").map(str::parse)
+        {
+            self.dump.timeouts.insert(session, timeout);
+        }
+    }
+}
+
+/// Parses `\tip: /ADDRESS sessionId: 0x…`. The id is 0 if the connection has no session.
+fn parse_dump_connection(line: &str) -> Option<ClientConnection> {
+    let (client, session) = line.trim().strip_prefix("ip: ")?.split_once(" sessionId: ")?;
+    let session = session.parse().ok().filter(|session: &SessionId| session.0 != 0)?;
+    Some(ClientConnection {
+        session,
+        client: normalize_address(client)?,
+        timeout_ms: None,
+        last_operation: None,
+    })
+}
+
+/// Parses a date as `java.util.Date.toString` writes it, `Mon Nov 23 22:19:59 UTC 2026`, and ignores the time zone, whose name is
+/// ambiguous. So only the difference between two dates has a meaning. ZooKeeper 3.4 counts from the start of the machine.
+fn parse_java_date(date: &str) -> Option<i64> {
+    let mut words = date.split_ascii_whitespace().skip(1);
+    let (month, day, time, year) = (words.next()?, words.next()?, words.next()?, words.last()?);
+    let date = NaiveDateTime::parse_from_str(&format!("{month} {day} {time} {year}"), "%b %d %H:%M:%S %Y");
+    Some(date.ok()?.and_utc().timestamp_millis())
+}
+
+/// Parses `wchp`: a line for each watched path, followed by a line for each of its sessions (`WatchManager.dumpWatches`).
+#[derive(Debug)]
+struct WatchesParser<'a> {
+    filter: &'a WatchFilter,
+    path: Option<ZnodePath>,
+    watchers: Watchers,
+    is_valid: bool,
+}
+
+impl<'a> WatchesParser<'a> {
+    fn new(filter: &'a WatchFilter) -> Self {
+        Self { filter, path: None, watchers: Watchers::new(), is_valid: true }
+    }
+
+    fn push_line(&mut self, line: &str) {
+        if line.starts_with('/') {
+            self.path = self.filter.matching_path(line);
+        } else if let Some(session) = line.strip_prefix('\t').and_then(|id| id.parse().ok()) {
+            if let Some(path) = &self.path {
+                self.watchers.entry(path.clone()).or_default().insert(session);
+            }
+        } else {
+            self.is_valid &= line.is_empty();
+        }
+    }
+
+    fn finish(self) -> Option<Watchers> {
+        self.is_valid.then_some(self.watchers)
+    }
+}
+
+/// Parses the line `Total watches:2` of `wchs`.
+fn total_watches(line: &str) -> Option<u64> {
+    line.strip_prefix("Total watches:")?.trim().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::session_info::fixtures;
+
+    /// Whether the parser of each word accepts the text.
+    fn accepted_by(text: &str) -> (bool, bool, bool) {
+        let filter = WatchFilter { chroot: ZnodePath::root(), locks: vec![ZnodePath::root()] };
+        let mut connections = ConnectionsParser::default();
+        let mut dump = DumpParser::default();
+        let mut watches = WatchesParser::new(&filter);
+        for line in text.lines() {
+            connections.push_line(line);
+            dump.push_line(line);
+            watches.push_line(line);
+        }
+        (connections.finish().is_some(), dump.finish().is_some(), watches.finish().is_some())
+    }
+
+    #[test]
+    fn recorded_answers_parse_only_as_their_own_word() {
+        for (name, text) in fixtures::read_all() {
+            let (connections, dump, watches) = accepted_by(&text);
+            // `stat` lists the connections too, without their sessions.
+            let listing = name.ends_with("4lw-cons.txt") || name.ends_with("4lw-stat.txt");
+            assert_eq!(connections, listing, "{name}");
+            assert_eq!(dump, name.ends_with("4lw-dump.txt"), "{name}");
+            assert_eq!(watches, name.ends_with("4lw-wchp.txt") || text.trim().is_empty(), "{name}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn parsers_accept_any_text(text in "(SessionTracker dump:\n|Connections dump:\n|\t0x[0-9a-f]{0,18}\n|\\PC{0,20}\n| expire at \\PC{0,30}:\n| /\\PC{0,9}\\[1\\]\\(queued=\\PC{0,20}\\)\n){0,20}") {
+            accepted_by(&text);
+        }
+    }
+
+    /// A server that answers every word with the same bytes.
+    async fn start_server(answer: Vec<u8>) -> Server {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut word = [0; 4];
+                stream.read_exact(&mut word).await.ok();
+                stream.write_all(&answer).await.ok();
+            }
+        });
+        Server { host: address.ip().to_string(), port: address.port(), tls: false }
+    }
+
+    #[tokio::test]
+    async fn invalid_answers_are_rejected() {
+        for (answer, error) in [
+            (&b"dump is not executed because it is not in the whitelist.\n"[..], QueryError::NotAllowed),
+            (b"This ZooKeeper instance is not currently serving requests\n", QueryError::NotServing),
+            (b"HTTP/1.1 400 Bad Request\r\n\r\n", QueryError::InvalidAnswer),
+            (b"\xff\xfe\x00\n\n\n", QueryError::InvalidAnswer),
+            (b"", QueryError::Unreachable),
+        ] {
+            let server = start_server(answer.to_vec()).await;
+            let words = FourLetterWords(&server);
+            let filter = WatchFilter { chroot: ZnodePath::root(), locks: Vec::new() };
+            assert_eq!(words.connections().await, Err(error));
+            assert_eq!(words.dump().await, Err(error));
+            assert_eq!(words.watches(&filter).await, Err(error));
+        }
+    }
+
+    #[tokio::test]
+    async fn endless_answer_is_rejected() {
+        let server = start_server(vec![b'x'; 17 * 1024 * 1024]).await;
+        let words = FourLetterWords(&server);
+        assert_eq!(words.dump().await, Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB)));
+    }
+
+    fn parse_connections(text: &str) -> Option<Vec<ClientConnection>> {
+        let mut connections = ConnectionsParser::default();
+        text.lines().for_each(|line| connections.push_line(line));
+        connections.finish()
+    }
+
+    #[test]
+    fn recorded_connections_are_read() {
+        let older: &[&str] = &[
+            "0x01000038be680000 127.0.0.1:33528 20000 GETC",
+            "0x01000038be680001 127.0.0.1:33544 10000 GETC",
+            "0x01000038be680002 127.0.0.1:33560 10000 GETD",
+            "0x01000038be680003 127.0.0.1:33572 10000 GETC",
+        ];
+        for (server, expected) in fixtures::CONNECTIONS.into_iter().chain([("zk-3.4.14/", older)]) {
+            let connections = parse_connections(&fixtures::read(&format!("{server}4lw-cons.txt")));
+            assert_eq!(fixtures::format_connections(connections.expect(server)), expected, "{server}");
+        }
+    }
+
+    #[test]
+    fn session_id_of_a_high_server_id_is_negative() {
+        let line = " /10.0.0.1:1[1](queued=0,recved=1,sent=1,sid=0xff00012345670000,lop=PING,est=1,to=4000)";
+        let connections = parse_connections(line).unwrap();
+        assert_eq!(connections[0].session.to_string(), "0xff00012345670000");
+        assert!(connections[0].session.0 < 0);
+    }
+
+    #[test]
+    fn other_lines_are_ignored() {
+        assert_eq!(parse_connections(" /127.0.0.1:1[0](queued=0,recved=1,sent=0)\n\n"), Some(Vec::new()));
+        for text in ["", "](", "[](sid=0x1)", "x[1](queued=0,sid=0x1)", "/1.2.3.4:5[1](sid=0x1)", "é[é](é)"]
+        {
+            assert_eq!(parse_connections(text), None, "{text}");
+        }
+    }
+
+    fn parse_dump(name: &str) -> SessionDump {
+        let mut dump = DumpParser::default();
+        fixtures::read(name).lines().for_each(|line| dump.push_line(line));
+        dump.finish().expect(name)
+    }
+
+    fn expiries(dump: &SessionDump) -> Vec<(String, i64)> {
+        dump.expiries.iter().map(|(session, at)| (format!("{:x}", session.0), *at)).collect()
+    }
+
+    fn format_connections(dump: &SessionDump) -> Vec<String> {
+        let connections = dump.connections.iter().flatten();
+        connections.map(|connection| format!("{:x} {}", connection.session.0, connection.client)).collect()
+    }
+
+    fn hex<T: Copy>(pairs: &[(&str, T)]) -> Vec<(String, T)> {
+        pairs.iter().map(|(session, at)| ((*session).to_owned(), *at)).collect()
+    }
+
+    #[test]
+    fn standalone_server_reports_expiries() {
+        let old = parse_dump("zk-3.4.14/4lw-dump.txt");
+        let expected = [
+            ("1000038be680000", 3_743_000),
+            ("1000038be680001", 3_733_000),
+            ("1000038be680002", 3_733_000),
+            ("1000038be680003", 3_734_000),
+        ];
+        assert_eq!(expiries(&old), hex(&expected));
+        assert_eq!(old.connections, None);
+        let dump = parse_dump("zk-3.8.0/4lw-dump.txt");
+        let at = 1_795_472_399_000;
+        let expected = [
+            ("10000097ebb0146", at + 10_000),
+            ("10000097ebb0147", at),
+            ("10000097ebb0148", at),
+            ("10000097ebb0149", at + 1_000),
+        ];
+        assert_eq!(expiries(&dump), hex(&expected));
+        assert_eq!(
+            format_connections(&dump),
+            [
+                "10000097ebb0147 127.0.0.1:45678",
+                "10000097ebb0148 127.0.0.1:45694",
+                "10000097ebb0146 127.0.0.1:45664",
+                "10000097ebb0149 127.0.0.1:45710",
+            ]
+        );
+        assert_eq!(parse_dump("zk-3.9.3/4lw-dump.txt").expiries.len(), 4);
+        assert_eq!(format_connections(&parse_dump("zk-3.9.3/4lw-dump.txt")).len(), 4);
+        assert_eq!(
+            format_connections(&parse_dump("zk-3.8.0/ipv6-4lw-dump.txt")),
+            ["100003d69640000 [::1]:48548"]
+        );
+    }
+
+    #[test]
+    fn leader_reports_expiries_and_followers_timeouts() {
+        for follower in ["server1", "server2"] {
+            let dump = parse_dump(&format!("zk-3.8.0-ensemble/{follower}-follower-4lw-dump.txt"));
+            assert!(dump.expiries.is_empty());
+            let timeouts: Vec<_> =
+                dump.timeouts.iter().map(|(session, ms)| (format!("{:x}", session.0), *ms)).collect();
+            let expected =
+                [("1000025fb8e0000", 10_000), ("2000025fb8e0000", 10_000), ("3000025fba20000", 10_000)];
+            assert_eq!(timeouts, hex(&expected));
+            assert_eq!(format_connections(&dump).len(), 1);
+        }
+        let dump = parse_dump("zk-3.8.0-ensemble/server3-leader-4lw-dump.txt");
+        let at = 1_795_472_445_000;
+        let expected =
+            [("1000025fb8e0000", at), ("2000025fb8e0000", at + 1_000), ("3000025fba20000", at + 1_000)];
+        assert_eq!(expiries(&dump), hex(&expected));
+        assert_eq!(format_connections(&dump), ["3000025fba20000 127.0.0.1:41918"]);
+    }
+
+    #[test]
+    fn java_date_is_parsed_without_its_time_zone() {
+        for (date, expected) in [
+            ("Thu Jan 01 00:00:00 UTC 1970", Some(0)),
+            ("Thu Jan 01 01:02:13 UTC 1970", Some(3_733_000)),
+            ("Thu Feb 29 23:59:59 CET 2024", Some(1_709_251_199_000)),
+            ("Fri Mar 01 00:00:00 GMT+02:00 2024", Some(1_709_251_200_000)),
+            ("Mon Nov 23 22:19:59 UTC 2026", Some(1_795_472_399_000)),
+            ("Mon Nov 99 22:19:59 UTC 2026", None),
+            ("Mon Nov 23 22:19 UTC 2026", None),
+            ("Mon Nov 23 22:19:59 UTC 99999999999999", None),
+            ("", None),
+        ] {
+            assert_eq!(parse_java_date(date), expected, "{date}");
+        }
+    }
+
+    fn describe_watches(server: &str, locks: &[&str]) -> Vec<String> {
+        let locks = locks.iter().map(|lock| ZnodePath::parse(lock).unwrap()).collect();
+        let filter = WatchFilter { chroot: ZnodePath::root(), locks };
+        let mut watches = WatchesParser::new(&filter);
+        let answer = fixtures::read(&format!("{server}4lw-wchp.txt"));
+        answer.lines().for_each(|line| watches.push_line(line));
+        fixtures::format_watchers(&watches.finish().expect(server))
+    }
+
+    #[test]
+    fn recorded_watches_are_read() {
+        let older: &[&str] = &[
+            "/locks/orders/200a2e96a64d41849f554cc63d34821a__lock__0000000000 0x01000038be680002",
+            "/locks/orders/2e57fba797b94c53881c7807554d6490__lock__0000000001 0x01000038be680003",
+        ];
+        for (server, expected) in fixtures::WATCHES.into_iter().chain([("zk-3.4.14/", older)]) {
+            assert_eq!(describe_watches(server, &["/locks"]), expected, "{server}");
+        }
+        assert_eq!(describe_watches("zk-3.8.0/", &["/elsewhere", "/locks/orders"]).len(), 2);
+        assert_eq!(describe_watches("zk-3.9.3/", &["/locks/order"]), [""; 0]);
+    }
+
+    #[test]
+    fn recorded_totals_are_read() {
+        for name in ["zk-3.4.14/4lw-wchs.txt", "zk-3.8.0/4lw-wchs.txt", "zk-3.9.3/4lw-wchs.txt"] {
+            assert_eq!(fixtures::read(name).lines().find_map(total_watches), Some(2), "{name}");
+        }
+    }
+}

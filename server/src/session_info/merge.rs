@@ -1,0 +1,204 @@
+//! Merges the answers of all servers into one entry for each session.
+
+use std::collections::BTreeMap;
+
+use tokio::time::Instant;
+use zooscope_protocol::{ClientInfo, SessionId, Timestamp};
+
+use super::server::ServerAnswer;
+use super::server_clock::ServerClock;
+
+/// How late a request may extend its session's expiry: by one tick, 3 s by default (`ZooKeeperServer.DEFAULT_TICK_TIME`), and half a
+/// tick until a follower reports it to the leader.
+const MAX_TICK_MS: i64 = 4_500;
+
+/// Remembers the servers' clocks, and the timeouts of sessions, because the leader reports only expiries.
+#[derive(Debug, Default)]
+pub(super) struct SessionMerger {
+    clocks: BTreeMap<String, ServerClock>,
+    timeouts: BTreeMap<SessionId, u32>,
+}
+
+/// The console's own session, which calibrates the servers' clocks.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct OwnSession {
+    pub(super) id: SessionId,
+    pub(super) timeout_ms: i64,
+}
+
+impl SessionMerger {
+    /// `now` and `wall` are the same moment.
+    pub(super) fn merge(
+        &mut self,
+        answers: &[ServerAnswer],
+        own: Option<OwnSession>,
+        (now, wall): (Instant, Timestamp),
+    ) -> BTreeMap<SessionId, ClientInfo> {
+        let mut clients: BTreeMap<SessionId, ClientInfo> = BTreeMap::new();
+        let mut remaining_ms = BTreeMap::new();
+        for answer in answers {
+            for connection in answer.connections.iter().flatten() {
+                let client = clients.entry(connection.session).or_default();
+                client.client = Some(connection.client.clone());
+                client.server = Some(answer.source.server.clone());
+                client.connected = Some(true);
+                client.timeout_ms = connection.timeout_ms.or(client.timeout_ms);
+                client.last_operation =
+                    connection.last_operation.clone().or_else(|| client.last_operation.take());
+            }
+            let Some(dump) = &answer.dump else { continue };
+            for (session, timeout) in &dump.timeouts {
+                clients.entry(*session).or_default().timeout_ms.get_or_insert(*timeout);
+            }
+            let clock = self.clocks.entry(answer.source.server.clone()).or_insert_with(ServerClock::new);
+            if let Some(own) = own
+                && let Some(expiry) = dump.expiries.get(&own.id)
+            {
+                clock.calibrate(*expiry, own.timeout_ms, answer.at);
+            }
+            for (session, expiry) in &dump.expiries {
+                let client = clients.entry(*session).or_default();
+                if let Some(remaining) = clock.remaining_ms(*expiry, now) {
+                    client.expires = Some(Timestamp(wall.0.saturating_add(remaining)));
+                    remaining_ms.insert(*session, remaining);
+                }
+            }
+        }
+        for (session, client) in &mut clients {
+            client.timeout_ms = client.timeout_ms.or_else(|| self.timeouts.get(session).copied());
+        }
+        self.timeouts =
+            clients.iter().filter_map(|(session, client)| Some((*session, client.timeout_ms?))).collect();
+        if answers.iter().all(|answer| answer.connections.is_some()) {
+            for (session, client) in &mut clients {
+                if let (Some(remaining), Some(timeout)) = (remaining_ms.get(session), client.timeout_ms)
+                    && is_silent(*remaining, timeout.into())
+                {
+                    client.connected.get_or_insert(false);
+                }
+            }
+        }
+        clients
+    }
+}
+
+/// Whether the client has sent nothing for longer than a connected client does: it pings after a third of its timeout. Without this
+/// check, clients of servers that the connect string does not name would count as disconnected.
+fn is_silent(remaining_ms: i64, timeout_ms: i64) -> bool {
+    timeout_ms.saturating_sub(remaining_ms) > timeout_ms / 3 + MAX_TICK_MS
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use zooscope_protocol::{SessionSource, SourceKind};
+
+    use super::*;
+    use crate::session_info::responses::{ClientConnection, SessionDump};
+
+    const OWN: OwnSession = OwnSession { id: SessionId(1), timeout_ms: 10_000 };
+
+    fn answer(server: &str, links: &[(i64, &str)], expiries: &[(i64, i64)]) -> ServerAnswer {
+        let link = |(session, client): &(i64, &str)| ClientConnection {
+            session: SessionId(*session),
+            client: (*client).to_owned(),
+            timeout_ms: Some(8_000),
+            last_operation: Some("PING".to_owned()),
+        };
+        let expiries = expiries.iter().map(|(session, at)| (SessionId(*session), *at)).collect();
+        ServerAnswer {
+            source: SessionSource { server: server.to_owned(), by: SourceKind::AdminServer, problem: None },
+            connections: Some(links.iter().map(link).collect()),
+            dump: Some(SessionDump { expiries, ..SessionDump::default() }),
+            at: Instant::now(),
+        }
+    }
+
+    fn silent(server: &str) -> ServerAnswer {
+        ServerAnswer { connections: None, dump: None, ..answer(server, &[], &[]) }
+    }
+
+    #[test]
+    fn session_is_merged_from_all_servers() {
+        let now = (Instant::now(), Timestamp(1_000_000));
+        // The leader's clock shows about 500,000: the console's session has just sent a request, and expires in 10 s.
+        let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (2, 507_000), (3, 503_000)]);
+        let follower = answer("b:1", &[(2, "c:2")], &[]);
+        let clients = SessionMerger::default().merge(&[leader, follower], Some(OWN), now);
+        let client = &clients[&SessionId(2)];
+        assert_eq!((client.client.as_deref(), client.server.as_deref()), (Some("c:2"), Some("b:1")));
+        assert_eq!((client.timeout_ms, client.connected), (Some(8_000), Some(true)));
+        assert_eq!(client.last_operation.as_deref(), Some("PING"));
+        let expires = client.expires.unwrap().0;
+        assert!((1_006_900..=1_007_100).contains(&expires), "{expires}");
+        let gone = &clients[&SessionId(3)];
+        assert_eq!((gone.client.as_deref(), gone.connected), (None, None), "its timeout is unknown");
+        assert!(gone.expires.unwrap().0 < expires);
+    }
+
+    /// Whether session 3 is connected. It has a timeout of 30 s and expires in `left_ms`. The leader has no connection of it.
+    fn is_connected(follower_answers: bool, left_ms: i64) -> Option<bool> {
+        let mut merger = SessionMerger::default();
+        let now = (Instant::now(), Timestamp(1_000_000));
+        let mut follower = answer("b:1", &[], &[]);
+        follower.dump =
+            Some(SessionDump { timeouts: [(SessionId(3), 30_000)].into(), ..SessionDump::default() });
+        follower.connections = follower.connections.filter(|_| follower_answers);
+        let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (3, 500_000 + left_ms)]);
+        merger.merge(&[leader, follower], Some(OWN), now)[&SessionId(3)].connected
+    }
+
+    #[test]
+    fn silent_session_counts_as_disconnected() {
+        // The client may use a server that the connect string does not name. Then it pings every ten seconds.
+        assert_eq!([30_000, 20_000, 15_600].map(|left| is_connected(true, left)), [None; 3]);
+        assert_eq!([15_400, 1_000, -500].map(|left| is_connected(true, left)), [Some(false); 3]);
+        assert_eq!(is_connected(false, 1_000), None, "the follower does not answer");
+    }
+
+    #[test]
+    fn session_without_expiry_is_not_disconnected() {
+        let mut merger = SessionMerger::default();
+        let mut follower = answer("b:1", &[(1, "c:1")], &[]);
+        follower.dump =
+            Some(SessionDump { timeouts: [(SessionId(3), 30_000)].into(), ..SessionDump::default() });
+        for poll in 0..30 {
+            let now = (Instant::now() + Duration::from_secs(5 * poll), Timestamp(1_000_000));
+            let clients = merger.merge(std::slice::from_ref(&follower), Some(OWN), now);
+            assert_eq!(clients[&SessionId(3)].connected, None);
+        }
+    }
+
+    #[test]
+    fn session_timeout_is_remembered_after_disconnect() {
+        let mut merger = SessionMerger::default();
+        let now = (Instant::now(), Timestamp(1_000_000));
+        merger.merge(
+            &[answer("a:1", &[(1, "c:1"), (3, "c:3")], &[(1, 510_000), (3, 508_000)])],
+            Some(OWN),
+            now,
+        );
+        let later = (now.0 + Duration::from_secs(8), Timestamp(1_008_000));
+        let lost =
+            ServerAnswer { at: later.0, ..answer("a:1", &[(1, "c:1")], &[(1, 518_000), (3, 508_000)]) };
+        let client = &merger.merge(&[lost], Some(OWN), later)[&SessionId(3)];
+        assert_eq!((client.timeout_ms, client.connected), (Some(8_000), Some(false)));
+    }
+
+    #[test]
+    fn unanswered_query_leaves_connection_state_unknown() {
+        let now = (Instant::now(), Timestamp(1_000_000));
+        let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (3, 503_000)]);
+        let clients = SessionMerger::default().merge(&[leader, silent("b:1")], Some(OWN), now);
+        assert_eq!(clients[&SessionId(3)].connected, None);
+        assert_eq!(clients[&SessionId(1)].connected, Some(true));
+    }
+
+    #[test]
+    fn expiry_needs_the_console_session() {
+        let now = (Instant::now(), Timestamp(1_000_000));
+        let clients = SessionMerger::default().merge(&[answer("a:1", &[], &[(3, 503_000)])], None, now);
+        assert_eq!(clients[&SessionId(3)].expires, None);
+    }
+}

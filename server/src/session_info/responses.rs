@@ -1,0 +1,156 @@
+//! What a server reports about sessions, in one form for the AdminServer and the four-letter words.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv6Addr, SocketAddr};
+
+use zooscope_protocol::{SessionId, ZnodePath};
+
+pub(super) const MAX_ANSWER_MIB: usize = 16;
+/// Larger, because most watches are dropped while the answer is read.
+pub(super) const MAX_WATCHES_ANSWER_MIB: usize = 64;
+/// A server with more watches is not asked to list them, because it would be busy for too long.
+pub(super) const MAX_WATCHES: u64 = 200_000;
+const MAX_TEXT_BYTES: usize = 300;
+
+/// A client's connection to a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ClientConnection {
+    pub(super) session: SessionId,
+    /// The client's address, such as `10.2.0.7:51234` or `[::1]:51234`.
+    pub(super) client: String,
+    pub(super) timeout_ms: Option<u32>,
+    pub(super) last_operation: Option<String>,
+}
+
+/// The sessions of the whole ensemble.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct SessionDump {
+    /// When each session expires, in milliseconds by a clock with an unknown zero. Followers don't report it.
+    pub(super) expiries: BTreeMap<SessionId, i64>,
+    /// Only followers report it.
+    pub(super) timeouts: BTreeMap<SessionId, u32>,
+    /// The connections of this server, if the answer lists them.
+    pub(super) connections: Option<Vec<ClientConnection>>,
+}
+
+/// The sessions that watch each path.
+pub(super) type Watchers = BTreeMap<ZnodePath, BTreeSet<SessionId>>;
+
+/// Selects the watches of these locks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct WatchFilter {
+    /// Servers report paths from the root of the ensemble, the console uses paths below its chroot.
+    pub(super) chroot: ZnodePath,
+    pub(super) locks: Vec<ZnodePath>,
+}
+
+/// Why a server did not answer a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(super) enum QueryError {
+    #[error("not allowed")]
+    NotAllowed,
+    #[error("the server has no quorum")]
+    NotServing,
+    #[error("no answer")]
+    Unreachable,
+    #[error("timed out")]
+    Timeout,
+    #[error("the answer is longer than {0} MiB")]
+    AnswerTooLong(usize),
+    #[error("the answer is not ZooKeeper's")]
+    InvalidAnswer,
+    #[error("the server has too many watches to list ({0})")]
+    TooManyWatches(u64),
+}
+
+impl WatchFilter {
+    /// Returns the path below the chroot if it belongs to one of the locks.
+    pub(super) fn matching_path(&self, server_path: &str) -> Option<ZnodePath> {
+        let path = if self.chroot.is_root() {
+            server_path
+        } else {
+            match server_path.strip_prefix(self.chroot.as_str())? {
+                "" => "/",
+                rest => rest,
+            }
+        };
+        let is_selected = self.locks.iter().any(|lock| belongs_to_lock(lock, path));
+        if is_selected { ZnodePath::parse(path).ok() } else { None }
+    }
+}
+
+/// Whether the path is the lock, below it, or in the directory beside it where the waiters of kazoo's semaphore queue (kazoo 2.11,
+/// `Semaphore.__init__`).
+pub(super) fn belongs_to_lock(lock: &ZnodePath, path: &str) -> bool {
+    let below = |rest: &str| rest.is_empty() || rest.starts_with('/');
+    let rest = if lock.is_root() { Some("") } else { path.strip_prefix(lock.as_str()) };
+    rest.is_some_and(|rest| below(rest) || rest.strip_prefix("-__lock__").is_some_and(below))
+}
+
+/// Normalizes an address as Java writes it: `/127.0.0.1:1`, `localhost/127.0.0.1:1`, `/[0:0:0:0:0:0:0:1]:1`, and without brackets
+/// before JDK 14.
+pub(super) fn normalize_address(text: &str) -> Option<String> {
+    let text = text.rsplit('/').next()?.trim();
+    if let Ok(address) = text.parse::<SocketAddr>() {
+        return Some(address.to_string());
+    }
+    let (host, port) = text.rsplit_once(':')?;
+    let port: u16 = port.parse().ok()?;
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    let (bare, zone) = bare.split_once('%').map_or((bare, None), |(bare, zone)| (bare, Some(zone)));
+    if let (Ok(address), true) = (bare.parse::<Ipv6Addr>(), zone.is_none_or(is_printable_word)) {
+        let zone = zone.map(|zone| format!("%{zone}")).unwrap_or_default();
+        return Some(format!("[{address}{zone}]:{port}"));
+    }
+    is_printable_word(host).then(|| format!("{host}:{port}"))
+}
+
+/// Rejects texts that cannot be the name of an operation.
+pub(super) fn printable_word(text: &str) -> Option<String> {
+    is_printable_word(text).then(|| text.to_owned())
+}
+
+fn is_printable_word(text: &str) -> bool {
+    !text.is_empty() && text.len() <= MAX_TEXT_BYTES && text.chars().all(|c| c.is_ascii_graphic())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_normalized() {
+        for (java, usual) in [
+            ("/127.0.0.1:45678", Some("127.0.0.1:45678")),
+            ("localhost/127.0.0.1:1", Some("127.0.0.1:1")),
+            ("/[0:0:0:0:0:0:0:1]:48548", Some("[::1]:48548")),
+            ("/0:0:0:0:0:0:0:1:48548", Some("[::1]:48548")),
+            ("[fe80:0:0:0:0:0:0:1%eth0]:7", Some("[fe80::1%eth0]:7")),
+            ("worker-7.example:7", Some("worker-7.example:7")),
+            ("", None),
+            (":", None),
+            ("null", None),
+            ("host:x", None),
+            ("a b:1", None),
+        ] {
+            assert_eq!(normalize_address(java).as_deref(), usual, "{java}");
+        }
+    }
+
+    #[test]
+    fn watch_filter_matches_only_its_locks() {
+        let path = |text: &str| ZnodePath::parse(text).unwrap();
+        let filter = WatchFilter { chroot: ZnodePath::root(), locks: vec![path("/l/a"), path("/s")] };
+        for kept in ["/l/a", "/l/a/x", "/s-__lock__/y", "/s-__lock__", "/s/leases/z"] {
+            assert_eq!(filter.matching_path(kept), Some(path(kept)), "{kept}");
+        }
+        for dropped in ["/l", "/l/ab", "/", "/s-__lock__2", "/s2", "l/a", "/l/a//b", ""] {
+            assert_eq!(filter.matching_path(dropped), None, "{dropped}");
+        }
+        let filter = WatchFilter { chroot: path("/app"), locks: vec![path("/l")] };
+        assert_eq!(filter.matching_path("/app/l/x"), Some(path("/l/x")));
+        assert_eq!(filter.matching_path("/l/x"), None);
+        assert_eq!(filter.matching_path("/app"), None);
+        assert_eq!(filter.matching_path("/apple/l/x"), None);
+    }
+}

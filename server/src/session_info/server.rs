@@ -1,0 +1,238 @@
+//! Queries one server through its AdminServer or, if that is not available, with four-letter words.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+use zooscope_protocol::{SessionSource, SourceKind};
+
+use super::QueryCounts;
+use super::admin_server::{AdminClient, AdminServer};
+use super::four_letter::FourLetterWords;
+use super::responses::{ClientConnection, QueryError, SessionDump, WatchFilter, Watchers};
+use crate::config::Cluster;
+use crate::zookeeper::Server;
+
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an unavailable AdminServer is not tried again if four-letter words can be used.
+const ADMIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(super) struct PolledServer {
+    pub(super) server: Server,
+    admin: Option<Admin>,
+    uses_four_letter_words: bool,
+    counts: QueryCounts,
+}
+
+#[derive(Debug)]
+struct Admin {
+    client: AdminClient,
+    url: String,
+    /// Whether the URL certainly belongs to this server. Several servers on one host cannot share the default port.
+    verified: bool,
+    status: AdminStatus,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum AdminStatus {
+    Unknown,
+    Available,
+    Unavailable(Instant, AdminProblem),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum AdminProblem {
+    QueryFailed(QueryError),
+    /// It belongs to the server with this client port.
+    OtherServer(u16),
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct ServerAnswer {
+    pub(super) source: SessionSource,
+    /// `None` if they are unknown.
+    pub(super) connections: Option<Vec<ClientConnection>>,
+    pub(super) dump: Option<SessionDump>,
+    /// When the query was sent.
+    pub(super) at: Instant,
+}
+
+/// The watches of a server, or a sentence that says why they are unknown.
+pub(super) type WatchersResult = Result<Watchers, String>;
+
+impl ServerAnswer {
+    pub(super) fn pending(server: &Server) -> Self {
+        let problem = "The server has not answered yet.".to_owned();
+        let source =
+            SessionSource { server: server.to_string(), by: SourceKind::Nothing, problem: Some(problem) };
+        Self { source, connections: None, dump: None, at: Instant::now() }
+    }
+}
+
+impl PolledServer {
+    pub(super) fn new(
+        server: &Server,
+        cluster: &Cluster,
+        client: &AdminClient,
+        counts: &QueryCounts,
+    ) -> Self {
+        let on_same_host =
+            cluster.mirror_access.connect.servers().filter(|other| other.host == server.host).count();
+        let admin = cluster.admin.as_ref().map(|admin| Admin {
+            client: client.clone(),
+            url: admin.for_server(server),
+            verified: on_same_host == 1 && !admin.is_default(),
+            status: AdminStatus::Unknown,
+        });
+        let uses_four_letter_words = cluster.four_letter_words && !server.tls;
+        Self { server: server.clone(), admin, uses_four_letter_words, counts: counts.clone() }
+    }
+
+    /// Queries connections and sessions.
+    pub(super) async fn sessions(&mut self) -> ServerAnswer {
+        let mut at = Instant::now();
+        let (mut connections, mut dump) = (None, None);
+        let mut by = SourceKind::AdminServer;
+        let mut problem = None;
+        let admin_answers = self.query_admin().await;
+        match admin_answers {
+            Some((Ok(admin_connections), Ok(admin_dump))) => {
+                (connections, dump) = (Some(admin_connections), Some(admin_dump));
+            }
+            _ if self.uses_four_letter_words => {
+                at = Instant::now();
+                by = SourceKind::FourLetterWords;
+                let words = FourLetterWords(&self.server);
+                let answers = tokio::join!(self.query(words.connections()), self.query(words.dump()));
+                let errors = [("cons", answers.0.as_ref().err()), ("dump", answers.1.as_ref().err())];
+                let errors: Vec<_> =
+                    errors.into_iter().filter_map(|(word, error)| Some((word, *error?))).collect();
+                problem = (!errors.is_empty()).then(|| self.describe_problem(&errors));
+                dump = answers.1.ok();
+                // Since 3.5, `dump` lists the connections too, without timeouts and operations.
+                connections =
+                    answers.0.ok().or_else(|| dump.as_ref().and_then(|dump| dump.connections.clone()));
+            }
+            answers => {
+                problem = Some(self.describe_problem(&[]));
+                if let Some((admin_connections, admin_dump)) = answers {
+                    (connections, dump) = (admin_connections.ok(), admin_dump.ok());
+                }
+            }
+        }
+        if connections.is_none() && dump.is_none() {
+            by = SourceKind::Nothing;
+        }
+        let source = SessionSource { server: self.server.to_string(), by, problem };
+        ServerAnswer { source, connections, dump, at }
+    }
+
+    /// Queries the watches in the same way as the sessions before.
+    pub(super) async fn watches(&self, filter: &WatchFilter) -> WatchersResult {
+        let (command, result) = match &self.admin {
+            Some(Admin { client, url, status: AdminStatus::Available, .. }) => {
+                ("watches_by_path", self.query(AdminServer { client, url }.watches(filter)).await)
+            }
+            _ if self.uses_four_letter_words => {
+                ("wchp", self.query(FourLetterWords(&self.server).watches(filter)).await)
+            }
+            _ => return Err("The watches are unknown.".to_owned()),
+        };
+        result.map_err(|error| {
+            let advice = match error {
+                QueryError::NotAllowed => " To allow it, add it to 4lw.commands.whitelist in zoo.cfg.",
+                _ => "",
+            };
+            format!("The watches are unknown. `{command}`: {error}.{advice}")
+        })
+    }
+
+    /// Returns `None` if the AdminServer is turned off, unavailable or another server's.
+    async fn query_admin(
+        &mut self,
+    ) -> Option<(Result<Vec<ClientConnection>, QueryError>, Result<SessionDump, QueryError>)> {
+        let admin = self.admin.as_ref()?;
+        if let AdminStatus::Unavailable(since, _) = admin.status
+            && self.uses_four_letter_words
+            && since.elapsed() < ADMIN_RETRY_PAUSE
+        {
+            return None;
+        }
+        let server = AdminServer { client: &admin.client, url: &admin.url };
+        if admin.status != AdminStatus::Available && !admin.verified {
+            let problem = match self.query(server.client_port()).await {
+                Ok(Some(port)) if port != self.server.port && !self.server.tls => {
+                    Some(AdminProblem::OtherServer(port))
+                }
+                Ok(_) => None,
+                Err(error) => Some(AdminProblem::QueryFailed(error)),
+            };
+            if let Some(problem) = problem {
+                self.set_admin_status(AdminStatus::Unavailable(Instant::now(), problem));
+                return None;
+            }
+        }
+        let answers = tokio::join!(self.query(server.connections()), self.query(server.dump()));
+        self.set_admin_status(match &answers {
+            (Ok(_), Ok(_)) => AdminStatus::Available,
+            (Err(error), _) | (_, Err(error)) => {
+                AdminStatus::Unavailable(Instant::now(), AdminProblem::QueryFailed(*error))
+            }
+        });
+        Some(answers)
+    }
+
+    fn set_admin_status(&mut self, status: AdminStatus) {
+        if let Some(admin) = &mut self.admin {
+            admin.status = status;
+        }
+    }
+
+    async fn query<T>(&self, query: impl Future<Output = Result<T, QueryError>>) -> Result<T, QueryError> {
+        self.counts.requests.inc();
+        let answer = timeout(QUERY_TIMEOUT, query).await.unwrap_or(Err(QueryError::Timeout));
+        if answer.is_err() {
+            self.counts.failures.inc();
+        }
+        answer
+    }
+
+    /// Says what failed and how to repair it. `errors` are those of the four-letter words.
+    fn describe_problem(&self, errors: &[(&str, QueryError)]) -> String {
+        let admin = match &self.admin {
+            None => "The AdminServer is turned off in the console's configuration (`admin`).".to_owned(),
+            Some(Admin { url, status, .. }) => match status {
+                AdminStatus::Unavailable(_, AdminProblem::OtherServer(port)) => format!(
+                    "The AdminServer at {url} belongs to the server on port {port}. Set `admin` in the console's \
+                     configuration to the address of this server's."
+                ),
+                AdminStatus::Unavailable(_, AdminProblem::QueryFailed(error)) => {
+                    format!("AdminServer at {url}: {error}.")
+                }
+                AdminStatus::Unknown | AdminStatus::Available => {
+                    format!("The AdminServer at {url} was not queried.")
+                }
+            },
+        };
+        if self.server.tls {
+            return format!(
+                "{admin} Four-letter words cannot be sent over TLS. Set admin.enableServer=true in zoo.cfg, and `admin` in \
+                 the console's configuration to the address of the AdminServer."
+            );
+        }
+        if !self.uses_four_letter_words {
+            return format!(
+                "{admin} Four-letter words are turned off in the console's configuration (`four_letter_words`)."
+            );
+        }
+        let words: Vec<_> = errors.iter().map(|(word, error)| format!("`{word}`: {error}")).collect();
+        let words = words.join(", ");
+        if errors.iter().any(|(_, error)| *error == QueryError::NotAllowed) {
+            return format!(
+                "{words}. To allow them, set 4lw.commands.whitelist=srvr,cons,dump,wchs,wchp in zoo.cfg and restart the \
+                 server, or enable its AdminServer (admin.enableServer=true). {admin}"
+            );
+        }
+        format!("{words}. {admin} Check that the server runs.")
+    }
+}

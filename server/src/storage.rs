@@ -1,0 +1,177 @@
+//! The data folder: its lock, atomic writes to the files in it, and its databases.
+//!
+//! In WAL mode, readers of a database and its writer don't wait for each other.
+
+use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
+
+const LOCK_FILE: &str = "console.lock";
+/// How long a connection waits for the lock of another process.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "data_dir: another console is running on `{0}`; stop it, or start this one with another --data-dir"
+    )]
+    InUse(PathBuf),
+    #[error(transparent)]
+    File(#[from] FileError),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {operation} `{path}`")]
+pub struct FileError {
+    pub operation: &'static str,
+    pub path: PathBuf,
+    #[source]
+    pub source: io::Error,
+}
+
+impl FileError {
+    pub fn new(operation: &'static str, path: &Path, source: io::Error) -> Self {
+        Self { operation, path: path.to_owned(), source }
+    }
+}
+
+/// Locks the data folder, which is created if it is missing, until the returned file is dropped. Two consoles on one folder
+/// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
+pub(crate) fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
+    std::fs::create_dir_all(data_dir).map_err(|source| FileError::new("create", data_dir, source))?;
+    let path = data_dir.join(LOCK_FILE);
+    let file = private_file().truncate(false).open(&path);
+    let file = file.map_err(|source| FileError::new("open", &path, source))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err(Error::InUse(data_dir.to_owned())),
+        Err(TryLockError::Error(source)) => Err(FileError::new("lock", &path, source).into()),
+    }
+}
+
+/// Replaces a file, and returns when the new contents are on disk. After a crash, the file has its old or its new contents.
+pub(crate) fn write_atomic(path: &Path, contents: &[u8]) -> Result<(), FileError> {
+    replace(path, contents, true).map_err(|source| FileError::new("write", path, source))
+}
+
+/// Like [`write_atomic`], but doesn't wait for the disk: a power failure can lose the new contents.
+pub(crate) fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileError> {
+    replace(path, contents, false).map_err(|source| FileError::new("write", path, source))
+}
+
+fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
+    let new = path.with_added_extension("new");
+    let mut file = private_file().truncate(true).open(&new)?;
+    file.write_all(contents)?;
+    if sync {
+        file.sync_all()?;
+    }
+    std::fs::rename(&new, path)?;
+    if sync {
+        sync_folder(path.parent().unwrap_or(Path::new("")))?;
+    }
+    Ok(())
+}
+
+/// Makes new and renamed files of a folder durable.
+pub(crate) fn sync_folder(path: &Path) -> io::Result<()> {
+    let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
+    File::open(path)?.sync_all()
+}
+
+/// Options to create a file that only the server's own user can read.
+pub(crate) fn private_file() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).mode(0o600);
+    options
+}
+
+/// Creates a folder and its missing parents, which only the server's own user can read.
+pub(crate) fn create_private_folder(path: &Path) -> Result<(), FileError> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
+    created.map_err(|source| FileError::new("create", path, source))
+}
+
+/// Opens a database for writing. An empty file gets the schema. Returns also the version of its schema.
+pub(crate) fn open_database(
+    path: &Path,
+    synchronous: &str,
+    version: i64,
+    schema: &str,
+) -> rusqlite::Result<(Connection, i64)> {
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let mut connection = Connection::open_with_flags(path, flags)?;
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    connection.pragma_update(None, "journal_mode", "wal")?;
+    connection.pragma_update(None, "synchronous", synchronous)?;
+    connection.pragma_update(None, "trusted_schema", false)?;
+    connection.pragma_update(None, "journal_size_limit", 4 * 1024 * 1024)?;
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    let mut found = schema_version(&transaction)?;
+    if found == 0 {
+        transaction.execute_batch(schema)?;
+        transaction.pragma_update(None, "user_version", version)?;
+        found = version;
+    }
+    transaction.commit()?;
+    Ok((connection, found))
+}
+
+fn schema_version(connection: &Connection) -> rusqlite::Result<i64> {
+    connection.pragma_query_value(None, "user_version", |row| row.get(0))
+}
+
+/// Opens a database for reading, also in a read-only folder.
+pub(crate) fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let configure = |connection: Connection| {
+        connection.busy_timeout(BUSY_TIMEOUT)?;
+        connection.pragma_update(None, "trusted_schema", false)?;
+        schema_version(&connection)?;
+        Ok(connection)
+    };
+    let opened = Connection::open_with_flags(path, flags).and_then(configure);
+    let has_wal = path.with_extension("db-wal").exists();
+    match (opened, path.to_str()) {
+        // SQLite cannot create its lock files in a read-only folder. Nobody writes there, so no locks are needed.
+        (Err(rusqlite::Error::SqliteFailure(error, _)), Some(text))
+            if error.code == ErrorCode::CannotOpen && path.exists() && !has_wal =>
+        {
+            let escaped = text.replace('%', "%25").replace('?', "%3f").replace('#', "%23");
+            let uri = format!("file:{escaped}?immutable=1");
+            Connection::open_with_flags(uri, flags | OpenFlags::SQLITE_OPEN_URI).and_then(configure)
+        }
+        (opened, _) => opened,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn atomic_write_replaces_the_file_and_leaves_no_other() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("audit.head");
+        write_atomic(&path, b"a long first version").unwrap();
+        write_atomic(&path, b"second").unwrap();
+        assert_eq!(std::fs::read(&path).unwrap(), b"second");
+        assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn data_dir_is_locked_for_one_console() {
+        let folder = tempfile::tempdir().unwrap();
+        let lock = lock_data_dir(folder.path()).unwrap();
+        assert!(matches!(lock_data_dir(folder.path()), Err(Error::InUse(_))));
+        drop(lock);
+        lock_data_dir(folder.path()).unwrap();
+    }
+}

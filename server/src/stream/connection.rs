@@ -1,0 +1,279 @@
+//! The connection to one browser: receives its subscriptions, sends updates and heartbeats.
+
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
+use tokio_tungstenite::tungstenite;
+use zooscope_protocol::codec::{Codec, EncodeError, Message};
+use zooscope_protocol::frame::ClusterHeartbeat;
+use zooscope_protocol::{Content, Refusal, RefusalCode, RevisionId, ServerFrame, View};
+
+use super::socket::Socket;
+use super::subscriptions::{PastView, Subscriptions, Update, ViewSource};
+use super::update_interval::UpdateInterval;
+use super::view_cache::SharedView;
+use crate::app::{App, MirroredCluster};
+use crate::auth::Principal;
+use crate::mirror::{ChangeReceiver, MirrorStats};
+use crate::{VERSION, clock, telemetry};
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Browsers answer every heartbeat.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The views as one user may see them.
+struct UserViews<'a> {
+    app: &'a App,
+    principal: &'a Principal,
+    /// How old a cached view may be.
+    max_age: Duration,
+    /// Whether a returned view was not the newest one.
+    stale: Cell<bool>,
+}
+
+impl ViewSource for UserViews<'_> {
+    fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)> {
+        let visible = self.app.visible(self.app.cluster(cluster)?, self.principal);
+        if let View::Journal { path, limit } = view {
+            let journal = visible.latest_events(path.as_ref(), *limit);
+            return Some((RevisionId(journal.newest), SharedView::new(Content::Journal(journal), None)));
+        }
+        let revision = visible.revision();
+        let (id, shared) = self.app.view_cache.get(cluster, view, &revision, self.max_age);
+        if id < revision.id() {
+            self.stale.set(true);
+        }
+        Some((id, shared))
+    }
+}
+
+/// Why a connection ends.
+enum Disconnect {
+    /// The browser has closed it.
+    Gone,
+    /// The browser does not read.
+    Stalled,
+    /// The server closes it for this reason.
+    Bye(&'static str),
+}
+
+struct Connection<'a> {
+    app: &'a App,
+    principal: &'a Principal,
+    socket: Socket,
+    codec: Codec,
+}
+
+/// Serves one browser until it disconnects.
+pub(super) async fn serve(app: App, principal: Principal, socket: Socket, codec: Codec) {
+    let mut connection = Connection { app: &app, principal: &principal, socket, codec };
+    let Some(_permit) = app.streams.acquire(&principal, app.config.limits.streams_per_person) else {
+        return connection.say_bye("you have too many pages of this console open; close one").await;
+    };
+    if app.metrics.stream_clients.inc() >= i64::try_from(app.config.limits.connections).unwrap_or(i64::MAX) {
+        app.metrics.stream_clients.dec();
+        return connection.say_bye("too many browsers are connected; close one").await;
+    }
+    let Err(disconnect) = connection.run().await;
+    match disconnect {
+        Disconnect::Gone => {}
+        Disconnect::Stalled => {
+            app.metrics.stream_stalled.inc();
+        }
+        Disconnect::Bye(reason) => {
+            connection.say_bye(reason).await;
+            timeout(HEARTBEAT_INTERVAL, connection.socket.close()).await.ok();
+        }
+    }
+    app.metrics.stream_clients.dec();
+}
+
+impl Connection<'_> {
+    async fn run(&mut self) -> Result<Infallible, Disconnect> {
+        let (app, principal) = (self.app, self.principal);
+        let hello = ServerFrame::Hello {
+            version: VERSION.to_owned(),
+            at: clock::now(),
+            clusters: app.clusters.iter().map(|cluster| cluster.config.name.clone()).collect(),
+            read_only: app.config.read_only,
+        };
+        self.send(&hello).await?;
+        let mut views = UserViews { app, principal, max_age: Duration::ZERO, stale: Cell::new(false) };
+        let mut subscriptions = Subscriptions::new(app.config.limits.subscriptions);
+        let mut changes: Vec<_> = app.clusters.iter().map(MirroredCluster::changes).collect();
+        let mut heartbeats = interval(HEARTBEAT_INTERVAL);
+        heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut last_received = Instant::now();
+        let mut update_interval = UpdateInterval::new(app.streams.epoch);
+        let mut has_changes = false;
+        let mut sent_revisions = revision_sum(app);
+        let mut policy_version = app.authorizer.change_count();
+        loop {
+            tokio::select! {
+                () = app.stop.cancelled() => return Err(Disconnect::Bye("the console is being stopped")),
+                message = self.socket.receive() => {
+                    last_received = Instant::now();
+                    let message = match message {
+                        Some(Ok(tungstenite::Message::Text(text))) => Message::Text(text.as_str().to_owned()),
+                        Some(Ok(tungstenite::Message::Binary(bytes))) => Message::Binary(bytes.into()),
+                        None | Some(Err(_) | Ok(tungstenite::Message::Close(_))) => return Err(Disconnect::Gone),
+                        // The library answers pings.
+                        Some(Ok(_)) => continue,
+                    };
+                    // A new subscription gets the newest content immediately.
+                    views.max_age = Duration::ZERO;
+                    let result = handle(&message, self.codec, &mut subscriptions, &views);
+                    match result {
+                        Ok(updates) => {
+                            request_session_info(app, &subscriptions);
+                            self.send_updates(&updates).await?;
+                            self.send_past_views(&mut subscriptions).await?;
+                        }
+                        Err(refused) => self.send(&refused).await?,
+                    }
+                }
+                () = changed(&mut changes, subscriptions.shows_journal()), if !has_changes => {
+                    has_changes = true;
+                }
+                () = sleep_until(update_interval.due()), if has_changes => {
+                    let (started, newest) = (Instant::now(), revision_sum(app));
+                    views.max_age = update_interval.max_view_age();
+                    views.stale.set(false);
+                    let updates = subscriptions.updates(&views);
+                    if updates.is_empty() {
+                        update_interval.nothing_sent(Instant::now(), started.elapsed());
+                    } else {
+                        let revisions = newest.wrapping_sub(sent_revisions);
+                        let browsers = u32::try_from(app.metrics.stream_clients.get()).unwrap_or(u32::MAX);
+                        update_interval.sent(Instant::now(), revisions, started.elapsed(), browsers);
+                        sent_revisions = newest;
+                    }
+                    has_changes = views.stale.get();
+                    self.send_updates(&updates).await?;
+                }
+                _ = heartbeats.tick() => {
+                    if !app.authenticator.is_valid(principal) {
+                        return Err(Disconnect::Bye("your session has ended; sign in again"));
+                    }
+                    if last_received.elapsed() > IDLE_TIMEOUT {
+                        return Err(Disconnect::Stalled);
+                    }
+                    request_session_info(app, &subscriptions);
+                    self.send(&heartbeat(app)).await?;
+                    let newest_policy = app.authorizer.change_count();
+                    if std::mem::replace(&mut policy_version, newest_policy) != newest_policy {
+                        views.max_age = Duration::ZERO;
+                        let updates = subscriptions.updates(&views);
+                        self.send_updates(&updates).await?;
+                        subscriptions.repeat_past_views();
+                        self.send_past_views(&mut subscriptions).await?;
+                    }
+                }
+            }
+        }
+    }
+
+    async fn say_bye(&mut self, reason: &str) {
+        self.send(&ServerFrame::Bye { reason: reason.to_owned() }).await.ok();
+    }
+
+    async fn send_updates(&mut self, updates: &[Update]) -> Result<(), Disconnect> {
+        for update in updates {
+            self.send_encoded(update.encode(self.codec)).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_past_views(&mut self, subscriptions: &mut Subscriptions) -> Result<(), Disconnect> {
+        for PastView { id, cluster, view, at } in subscriptions.take_past_views() {
+            let Some(cluster) = self.app.cluster(&cluster) else { continue };
+            match self.app.visible(cluster, self.principal).revision_at(Some(at)).await {
+                Ok(revision) => {
+                    let (revision, view) = (revision.id(), SharedView::new(revision.view(&view), None));
+                    self.send_updates(&[Update::Snapshot { id, revision, view }]).await?;
+                }
+                Err(Refusal { code, detail }) => {
+                    self.send(&ServerFrame::Refused { id: Some(id), code, detail }).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, frame: &ServerFrame) -> Result<(), Disconnect> {
+        self.send_encoded(self.codec.encode(frame)).await
+    }
+
+    async fn send_encoded(&mut self, message: Result<Message, EncodeError>) -> Result<(), Disconnect> {
+        let message = message.map_err(|error| {
+            tracing::error!(error = %telemetry::error_chain(&error), "cannot encode a frame");
+            Disconnect::Bye("the console cannot encode a frame; see its log")
+        })?;
+        match timeout(SEND_TIMEOUT, self.socket.send(message)).await {
+            Ok(Ok(())) => {
+                self.app.metrics.stream_frames.inc();
+                Ok(())
+            }
+            // The kernel closes connections whose client stops reading.
+            Ok(Err(tungstenite::Error::Io(error))) if error.kind() == ErrorKind::TimedOut => {
+                Err(Disconnect::Stalled)
+            }
+            Ok(Err(_)) => Err(Disconnect::Gone),
+            Err(_) => Err(Disconnect::Stalled),
+        }
+    }
+}
+
+/// Returns the updates for new subscriptions. Errors: the answer that refuses the message.
+fn handle(
+    message: &Message,
+    codec: Codec,
+    subscriptions: &mut Subscriptions,
+    views: &UserViews<'_>,
+) -> Result<Vec<Update>, Box<ServerFrame>> {
+    let frame = codec.decode_client(message).map_err(|error| {
+        let detail = telemetry::error_chain(&error);
+        Box::new(ServerFrame::Refused { id: None, code: RefusalCode::BadFrame, detail })
+    })?;
+    subscriptions.handle(frame, views)?;
+    Ok(subscriptions.updates(views))
+}
+
+/// Grows with every revision of every cluster.
+fn revision_sum(app: &App) -> u64 {
+    app.clusters.iter().map(|cluster| cluster.stats().revision.0).fold(0, u64::wrapping_add)
+}
+
+fn request_session_info(app: &App, subscriptions: &Subscriptions) {
+    for (cluster, view) in subscriptions.views() {
+        if let Some(cluster) = app.cluster(cluster) {
+            cluster.session_info.request(view);
+        }
+    }
+}
+
+/// Waits for a change in any cluster.
+async fn changed(clusters: &mut [ChangeReceiver], includes_events: bool) {
+    let changes = clusters.iter_mut().map(|cluster| cluster.changed(includes_events));
+    changes.collect::<FuturesUnordered<_>>().next().await;
+}
+
+fn heartbeat(app: &App) -> ServerFrame {
+    let heartbeat = |cluster: &MirroredCluster| {
+        let MirrorStats { revision, stale_ms, .. } = cluster.stats();
+        ClusterHeartbeat { revision, stale_ms }
+    };
+    // Each count only grows, so the sum changes whenever one of them does.
+    let notice = app.authorizer.freeze.change_count().wrapping_add(app.actions.approval_change_count());
+    ServerFrame::Heartbeat {
+        at: clock::now(),
+        clusters: app.clusters.iter().map(heartbeat).collect(),
+        notice,
+    }
+}

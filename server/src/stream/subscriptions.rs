@@ -1,0 +1,313 @@
+//! The subscriptions of one browser and what it was last sent.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use zooscope_protocol::codec::{Codec, EncodeError, Message};
+use zooscope_protocol::{
+    ChildRange, ClientFrame, Refusal, RefusalCode, RevisionId, ServerFrame, SubscriptionId, Timestamp, View,
+};
+
+use super::view_cache::{SharedView, ViewDelta};
+
+pub trait ViewSource {
+    /// Returns the newest content of a view, or `None` if there is no such cluster.
+    fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)>;
+}
+
+/// A message that brings a subscription up to date.
+#[derive(Debug)]
+pub enum Update {
+    Snapshot { id: SubscriptionId, revision: RevisionId, view: Arc<SharedView> },
+    Delta { id: SubscriptionId, from: RevisionId, to: RevisionId, delta: ViewDelta },
+}
+
+/// A view of the past. It never changes, so it is sent once.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PastView {
+    pub id: SubscriptionId,
+    pub cluster: String,
+    pub view: View,
+    pub at: Timestamp,
+}
+
+#[derive(Debug)]
+pub struct Subscriptions {
+    limit: usize,
+    subscriptions: BTreeMap<SubscriptionId, Subscription>,
+}
+
+#[derive(Debug)]
+struct Subscription {
+    cluster: String,
+    view: View,
+    at: Option<Timestamp>,
+    /// Whether a view of the past must be sent.
+    is_due: bool,
+    /// What was last sent of a view of the present.
+    sent: Option<(RevisionId, Arc<SharedView>)>,
+}
+
+impl Subscriptions {
+    pub fn new(limit: usize) -> Self {
+        Self { limit, subscriptions: BTreeMap::new() }
+    }
+
+    /// Errors: the answer that refuses the frame.
+    pub fn handle(&mut self, frame: ClientFrame, source: &impl ViewSource) -> Result<(), Box<ServerFrame>> {
+        match frame {
+            ClientFrame::Subscribe { id, cluster, view, at } => {
+                validate(&view, at).map_err(|refusal| refused(id, refusal))?;
+                if source.view(&cluster, &View::Status).is_none() {
+                    let detail = format!("there is no cluster called `{cluster}`");
+                    return Err(refused(id, Refusal::new(RefusalCode::UnknownCluster, detail)));
+                }
+                if self.subscriptions.len() >= self.limit && !self.subscriptions.contains_key(&id) {
+                    let detail =
+                        format!("a connection has at most {} subscriptions; end one first", self.limit);
+                    return Err(refused(id, Refusal::new(RefusalCode::TooMany, detail)));
+                }
+                let subscription = Subscription { cluster, view, at, is_due: at.is_some(), sent: None };
+                self.subscriptions.insert(id, subscription);
+            }
+            ClientFrame::Unsubscribe { id } => {
+                self.subscriptions.remove(&id);
+            }
+            ClientFrame::Pong { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// The clusters and their views of the present.
+    pub fn views(&self) -> impl Iterator<Item = (&str, &View)> {
+        let present = self.subscriptions.values().filter(|subscription| subscription.at.is_none());
+        present.map(|subscription| (subscription.cluster.as_str(), &subscription.view))
+    }
+
+    /// The views of the past since the last call.
+    pub fn take_past_views(&mut self) -> Vec<PastView> {
+        let due = self.subscriptions.iter_mut().filter(|(_, subscription)| subscription.is_due);
+        let past = due.filter_map(|(id, subscription)| {
+            subscription.is_due = false;
+            let Subscription { cluster, view, at, .. } = subscription;
+            Some(PastView { id: *id, cluster: cluster.clone(), view: view.clone(), at: (*at)? })
+        });
+        past.collect()
+    }
+
+    /// Sends all views of the past again, because the user may see more or less of them.
+    pub fn repeat_past_views(&mut self) {
+        self.subscriptions
+            .values_mut()
+            .for_each(|subscription| subscription.is_due = subscription.at.is_some());
+    }
+
+    pub fn shows_journal(&self) -> bool {
+        self.views().any(|(_, view)| matches!(view, View::Journal { .. }))
+    }
+
+    /// Returns an update for each subscription whose view has changed since the last call.
+    pub fn updates(&mut self, source: &impl ViewSource) -> Vec<Update> {
+        let updates =
+            self.subscriptions.iter_mut().filter_map(|(id, subscription)| subscription.update(*id, source));
+        updates.collect()
+    }
+}
+
+impl Subscription {
+    fn update(&mut self, id: SubscriptionId, source: &impl ViewSource) -> Option<Update> {
+        if self.at.is_some() {
+            return None;
+        }
+        let (revision, view) = source.view(&self.cluster, &self.view)?;
+        let update = match &self.sent {
+            None => Update::Snapshot { id, revision, view: view.clone() },
+            Some((from, sent)) => {
+                Update::Delta { id, from: *from, to: revision, delta: view.delta_since(sent)? }
+            }
+        };
+        self.sent = Some((revision, view));
+        Some(update)
+    }
+}
+
+impl Update {
+    pub(super) fn encode(&self, codec: Codec) -> Result<Message, EncodeError> {
+        match self {
+            Self::Snapshot { id, revision, view } => {
+                view.encode(codec).map(|content| codec.snapshot(*id, *revision, content))
+            }
+            Self::Delta { id, from, to, delta } => {
+                delta.encode(codec, |delta| codec.delta(*id, *from, *to, delta))
+            }
+        }
+    }
+}
+
+/// Checks the limits on rows and queries, and that a view of the past was recorded.
+fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
+    if at.is_some() && matches!(view, View::Children(_) | View::Node { .. } | View::Journal { .. }) {
+        let detail = "this view has no past; subscribe to it without `at`";
+        return Err(Refusal::new(RefusalCode::BadFrame, detail));
+    }
+    let (limit, query) = match view {
+        View::Locks { limit, query, .. }
+        | View::Queues { limit, query, .. }
+        | View::Children(ChildRange { limit, query, .. }) => (*limit, query.as_str()),
+        View::Sessions { limit, query } => (*limit, query.as_str()),
+        View::Findings { limit, code } => (*limit, code.as_deref().unwrap_or_default()),
+        View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
+        View::Status
+        | View::Overview
+        | View::Lock { .. }
+        | View::Session { .. }
+        | View::Waits
+        | View::Node { .. } => (1, ""),
+    };
+    if !(1..=View::MAX_ROWS).contains(&limit) {
+        let detail = format!("`limit` is 1 to {}", View::MAX_ROWS);
+        return Err(Refusal::new(RefusalCode::BadFrame, detail));
+    }
+    if query.len() > 1_000 {
+        return Err(Refusal::new(RefusalCode::BadFrame, "`query` is at most 1000 bytes long"));
+    }
+    Ok(())
+}
+
+fn refused(id: SubscriptionId, refusal: Refusal) -> Box<ServerFrame> {
+    Box::new(ServerFrame::Refused { id: Some(id), code: refusal.code, detail: refusal.detail })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use zooscope_protocol::view::ChildList;
+    use zooscope_protocol::{Content, Replica};
+
+    use super::*;
+
+    /// Has only the cluster `demo`, whose views all contain the same number.
+    struct CountingSource(RefCell<(u64, Arc<SharedView>)>);
+
+    impl CountingSource {
+        fn new() -> Self {
+            Self(RefCell::new((0, SharedView::new(Self::content(0), None))))
+        }
+
+        fn content(total: u32) -> Content {
+            Content::Children(ChildList { total, ..ChildList::default() })
+        }
+
+        fn advance(&self, total: u32) {
+            let mut state = self.0.borrow_mut();
+            *state = (state.0 + 1, SharedView::new(Self::content(total), Some(&state.1)));
+        }
+    }
+
+    impl ViewSource for CountingSource {
+        fn view(&self, cluster: &str, _: &View) -> Option<(RevisionId, Arc<SharedView>)> {
+            let state = self.0.borrow();
+            (cluster == "demo").then(|| (RevisionId(state.0), state.1.clone()))
+        }
+    }
+
+    #[test]
+    fn slow_browser_gets_one_larger_delta() {
+        let source = CountingSource::new();
+        let (mut subscriptions, mut replica) = (Subscriptions::new(4), Replica::default());
+        let (id, subscribe) = replica.subscribe("demo", View::Overview);
+        subscriptions.handle(subscribe, &source).unwrap();
+        deliver(subscriptions.updates(&source), &mut replica);
+        for total in 1..=100 {
+            source.advance(total);
+        }
+        let updates = subscriptions.updates(&source);
+        assert_eq!(updates.len(), 1);
+        deliver(updates, &mut replica);
+        assert_eq!(replica.content(id), Some(&CountingSource::content(100)));
+        assert_eq!(replica.revision(id), Some(RevisionId(100)));
+        source.advance(100);
+        assert!(subscriptions.updates(&source).is_empty());
+    }
+
+    #[test]
+    fn browsers_at_the_same_revision_share_a_delta() {
+        let source = CountingSource::new();
+        let mut browsers: Vec<_> = (0..3).map(|_| (Subscriptions::new(4), Replica::default())).collect();
+        for (subscriptions, replica) in &mut browsers {
+            let (_, subscribe) = replica.subscribe("demo", View::Overview);
+            subscriptions.handle(subscribe, &source).unwrap();
+            deliver(subscriptions.updates(&source), replica);
+        }
+        source.advance(1);
+        let (subscriptions, replica) = &mut browsers[0];
+        deliver(subscriptions.updates(&source), replica);
+        source.advance(2);
+        let deltas: Vec<_> = browsers
+            .iter_mut()
+            .map(|(subscriptions, replica)| {
+                let updates = subscriptions.updates(&source);
+                let [Update::Delta { delta, .. }] = updates.as_slice() else { panic!("{updates:?}") };
+                let delta = delta.delta.clone();
+                deliver(updates, replica);
+                delta
+            })
+            .collect();
+        for (_, replica) in &browsers {
+            assert_eq!(replica.content(SubscriptionId(1)), Some(&CountingSource::content(2)));
+        }
+        let (subscriptions, _) = &mut browsers[0];
+        assert!(subscriptions.updates(&source).is_empty());
+        assert_eq!(*deltas[0], *deltas[1]);
+        assert!(!Arc::ptr_eq(&deltas[1], &deltas[2]), "a browser that was behind gets its own delta");
+    }
+
+    #[test]
+    fn view_of_the_past_is_sent_once() {
+        let source = CountingSource::new();
+        let (mut subscriptions, mut replica) = (Subscriptions::new(4), Replica::default());
+        let at = Timestamp(7_000);
+        let (id, subscribe) = replica.subscribe_at("demo", View::Waits, Some(at));
+        subscriptions.handle(subscribe, &source).unwrap();
+        assert!(subscriptions.updates(&source).is_empty());
+        let expected = PastView { id, cluster: "demo".to_owned(), view: View::Waits, at };
+        assert_eq!(subscriptions.take_past_views(), [expected]);
+        assert_eq!(subscriptions.take_past_views(), []);
+        subscriptions.repeat_past_views();
+        assert_eq!(subscriptions.take_past_views().len(), 1);
+        let (_, journal) = replica.subscribe_at("demo", View::Journal { path: None, limit: 1 }, Some(at));
+        assert!(subscriptions.handle(journal, &source).is_err());
+    }
+
+    /// Applies the updates to the replica. All codecs decode to the same frame.
+    fn deliver(updates: Vec<Update>, replica: &mut Replica) {
+        for update in updates {
+            let [one, other] = Codec::ALL.map(|codec| codec.decode(&update.encode(codec).unwrap()).unwrap());
+            assert_eq!(one, other);
+            replica.receive(one);
+        }
+    }
+
+    #[test]
+    fn invalid_subscription_is_refused_with_a_code() {
+        let source = CountingSource::new();
+        let mut subscriptions = Subscriptions::new(1);
+        let mut ask = |id: u32, cluster: &str, view: View| {
+            let (id, cluster) = (SubscriptionId(id), cluster.to_owned());
+            let frame = ClientFrame::Subscribe { id, cluster, view, at: None };
+            match subscriptions.handle(frame, &source) {
+                Ok(()) => None,
+                Err(frame) => match *frame {
+                    ServerFrame::Refused { code, .. } => Some(code),
+                    other => panic!("{other:?}"),
+                },
+            }
+        };
+        assert_eq!(ask(1, "nowhere", View::Overview), Some(RefusalCode::UnknownCluster));
+        assert_eq!(ask(1, "demo", View::Journal { path: None, limit: 0 }), Some(RefusalCode::BadFrame));
+        assert_eq!(ask(1, "demo", View::Overview), None);
+        assert_eq!(ask(1, "demo", View::Status), None, "the new view replaces the old one");
+        assert_eq!(ask(2, "demo", View::Overview), Some(RefusalCode::TooMany));
+    }
+}

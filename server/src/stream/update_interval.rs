@@ -1,0 +1,114 @@
+//! Decides how often a browser gets updates: immediately if little changes, less often with many changes, expensive updates or many
+//! browsers.
+
+use tokio::time::{Duration, Instant};
+
+#[derive(Debug)]
+pub(super) struct UpdateInterval {
+    /// Shared by all connections, so that they update at the same moments.
+    epoch: Instant,
+    interval: Duration,
+    due: Instant,
+    /// The shortest interval for the current number of browsers.
+    crowd_interval: Duration,
+}
+
+impl UpdateInterval {
+    const MIN: Duration = Duration::from_millis(5);
+    const MAX: Duration = Duration::from_millis(50);
+    const PER_BROWSER: Duration = Duration::from_micros(100);
+    /// Ten updates a second still look smooth.
+    const MAX_CROWD: Duration = Duration::from_millis(100);
+    /// The minimum interval, as a multiple of the time that the last update took.
+    const COST_FACTOR: u32 = 20;
+    /// From this number of revisions per update on, the interval grows.
+    const BURST_REVISIONS: u64 = 3;
+
+    pub(super) fn new(epoch: Instant) -> Self {
+        Self { epoch, interval: Self::MIN, due: Instant::now(), crowd_interval: Self::MIN }
+    }
+
+    /// When the next update may be sent.
+    pub(super) fn due(&self) -> Instant {
+        self.due
+    }
+
+    /// Records an update that took `cost` and contained no changes.
+    pub(super) fn nothing_sent(&mut self, now: Instant, cost: Duration) {
+        let pause = (cost * Self::COST_FACTOR).min(Self::MAX);
+        self.due = if self.is_crowded() { self.next_shared_tick(now) } else { now + pause };
+    }
+
+    /// Records an update that took `cost` and contained this many revisions.
+    pub(super) fn sent(&mut self, now: Instant, revisions: u64, cost: Duration, browsers: u32) {
+        self.crowd_interval = (Self::PER_BROWSER * browsers).clamp(Self::MIN, Self::MAX_CROWD);
+        let interval = if revisions >= Self::BURST_REVISIONS { self.interval * 2 } else { self.interval / 2 };
+        self.interval = interval
+            .max(cost * Self::COST_FACTOR)
+            .clamp(self.crowd_interval, Self::MAX.max(self.crowd_interval));
+        self.due = if self.is_crowded() { self.next_shared_tick(now) } else { now + self.interval };
+    }
+
+    /// How old a cached view may be. With many browsers, all get the same view at the same tick.
+    pub(super) fn max_view_age(&self) -> Duration {
+        if self.is_crowded() { self.crowd_interval * 4 / 5 } else { Duration::ZERO }
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.crowd_interval > Self::MIN
+    }
+
+    fn next_shared_tick(&self, now: Instant) -> Instant {
+        let interval = self.interval.as_nanos().max(1);
+        let elapsed = now.duration_since(self.epoch).as_nanos() % interval;
+        now + Duration::from_nanos(u64::try_from(interval - elapsed).unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    fn after(revisions: u64, cost: Duration, browsers: u32) -> (Duration, Duration) {
+        let now = Instant::now();
+        let mut interval = UpdateInterval::new(now);
+        for _ in 0..10 {
+            interval.sent(now, revisions, cost, browsers);
+        }
+        (interval.due() - now, interval.max_view_age())
+    }
+
+    #[test]
+    fn frequent_changes_are_sent_in_larger_intervals() {
+        assert_eq!(after(1, MS / 100, 1), (5 * MS, Duration::ZERO));
+        assert_eq!(after(50, MS / 100, 1), (50 * MS, Duration::ZERO));
+    }
+
+    #[test]
+    fn expensive_updates_are_sent_less_often() {
+        assert_eq!(after(1, MS, 1).0, 20 * MS);
+        assert_eq!(after(1, 100 * MS, 1).0, 50 * MS);
+    }
+
+    #[test]
+    fn next_update_is_immediate_if_nothing_was_sent() {
+        let now = Instant::now();
+        let mut interval = UpdateInterval::new(now);
+        interval.nothing_sent(now, MS / 100);
+        assert!(interval.due() < now + MS);
+    }
+
+    #[test]
+    fn many_browsers_share_update_times() {
+        let (interval, max_age) = after(1, MS / 100, 1_000);
+        assert!(interval <= 100 * MS);
+        assert_eq!(max_age, 80 * MS);
+        let start = Instant::now();
+        let (mut one, mut other) = (UpdateInterval::new(start), UpdateInterval::new(start));
+        one.sent(start + 3 * MS, 1, MS, 1_000);
+        other.sent(start + 49 * MS, 1, MS, 1_000);
+        assert_eq!(one.due(), other.due());
+    }
+}

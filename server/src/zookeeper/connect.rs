@@ -1,0 +1,236 @@
+//! Where an ensemble is, and how to connect to it.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use zooscope_protocol::{PathError, ZnodePath};
+
+use crate::secret::{Secret, read_private_file};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConnectOptions {
+    pub connect: ConnectString,
+    /// Required if the servers use TLS.
+    pub tls: Option<TlsFiles>,
+    pub credentials: Option<Credentials>,
+    /// The connection is closed if a reply is longer.
+    pub max_reply_bytes: usize,
+}
+
+/// PEM files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// The certificates that sign those of the servers.
+    pub ca: PathBuf,
+    /// The console's own certificate and key, if the servers ask for one.
+    pub client_certificate: Option<(PathBuf, PathBuf)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Credentials {
+    pub scheme: Scheme,
+    pub user: String,
+    pub password: Secret,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Scheme {
+    /// Sends user and password in clear.
+    Digest,
+    /// SASL with DIGEST-MD5.
+    Sasl,
+}
+
+impl ConnectOptions {
+    /// Enough for the names of a million children.
+    pub const DEFAULT_MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
+}
+
+impl TlsFiles {
+    /// Reads the files. Errors: the key below `tls` in the configuration, and what is wrong with its file.
+    pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
+        let wrong = |key: &'static str, path: &Path, why: &str| (key, format!("`{}`: {why}", path.display()));
+        let mut roots = RootCertStore::empty();
+        for certificate in read_certificates(&self.ca).map_err(|why| wrong("ca", &self.ca, &why))? {
+            roots.add(certificate).map_err(|error| wrong("ca", &self.ca, &error.to_string()))?;
+        }
+        let builder = ClientConfig::builder().with_root_certificates(roots);
+        let Some((certificate, key)) = &self.client_certificate else {
+            return Ok(Arc::new(builder.with_no_client_auth()));
+        };
+        let chain = read_certificates(certificate).map_err(|why| wrong("certificate", certificate, &why))?;
+        let text = read_private_file(key).map_err(|why| ("key", why))?;
+        let private_key = PrivateKeyDer::from_pem_slice(text.as_bytes())
+            .map_err(|_| wrong("key", key, "it contains no private key"))?;
+        let config = builder
+            .with_client_auth_cert(chain, private_key)
+            .map_err(|error| wrong("key", key, &error.to_string()))?;
+        Ok(Arc::new(config))
+    }
+}
+
+fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let found: Vec<_> =
+        CertificateDer::pem_file_iter(path).and_then(Iterator::collect).map_err(|error| error.to_string())?;
+    if found.is_empty() { Err("it contains no certificate".to_owned()) } else { Ok(found) }
+}
+
+/// `HOST:PORT[,HOST:PORT…][/chroot]`, as ZooKeeper's own clients use it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConnectString {
+    servers: Vec<Server>,
+    chroot: ZnodePath,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Server {
+    /// A name or an address, without brackets.
+    pub host: String,
+    pub port: u16,
+    pub tls: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ConnectStringError {
+    #[error("it names no server; write HOST:PORT, such as 10.0.0.1:2181")]
+    NoServer,
+    #[error("`{0}` names no host; write HOST:PORT, such as 10.0.0.1:2181")]
+    NoHost(String),
+    #[error("`{0}` has no port from 1 to 65535")]
+    InvalidPort(String),
+    #[error("`{0}` is not a host name")]
+    InvalidHost(String),
+    #[error("the chroot `{0}` is not a valid path: {1}")]
+    InvalidChroot(String, PathError),
+}
+
+impl ConnectString {
+    const DEFAULT_PORT: u16 = 2181;
+
+    /// A server may be preceded by `tcp://` or `tcp+tls://`.
+    pub fn parse(text: &str) -> Result<Self, ConnectStringError> {
+        let start = text.rfind("://").map_or(0, |at| at + 3);
+        let (servers, chroot) = match text[start..].find('/') {
+            Some(at) => text.split_at(start + at),
+            None => (text, "/"),
+        };
+        let chroot = ZnodePath::parse(chroot)
+            .map_err(|error| ConnectStringError::InvalidChroot(chroot.to_owned(), error))?;
+        if servers.trim().is_empty() {
+            return Err(ConnectStringError::NoServer);
+        }
+        let servers = servers.split(',').map(Server::parse).collect::<Result<_, _>>()?;
+        Ok(Self { servers, chroot })
+    }
+
+    /// The path that the console uses as `/`.
+    pub fn chroot(&self) -> &ZnodePath {
+        &self.chroot
+    }
+
+    pub fn servers(&self) -> impl ExactSizeIterator<Item = &Server> {
+        self.servers.iter()
+    }
+}
+
+impl Server {
+    /// The host, with brackets if it is an IPv6 address.
+    pub fn bracketed(&self) -> String {
+        if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
+    }
+
+    fn parse(text: &str) -> Result<Self, ConnectStringError> {
+        let text = text.trim();
+        let (tls, address) = match text.split_once("://") {
+            Some(("tcp+tls", rest)) => (true, rest),
+            Some(("tcp", rest)) => (false, rest),
+            Some(_) => return Err(ConnectStringError::InvalidHost(text.to_owned())),
+            None => (false, text),
+        };
+        let (name, port) = match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            Some((name, "")) => (name, None),
+            Some((name, port)) => (name, Some(port.strip_prefix(':').unwrap_or_default())),
+            None => match address.split_once(':') {
+                Some((name, port)) => (name, Some(port)),
+                None => (address, None),
+            },
+        };
+        if name.is_empty() {
+            return Err(ConnectStringError::NoHost(text.to_owned()));
+        }
+        let is_host_character =
+            |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
+        if !name.chars().all(is_host_character) {
+            return Err(ConnectStringError::InvalidHost(text.to_owned()));
+        }
+        let port = match port {
+            None => ConnectString::DEFAULT_PORT,
+            Some(port) => match port.parse() {
+                Ok(port @ 1..) => port,
+                _ => return Err(ConnectStringError::InvalidPort(text.to_owned())),
+            },
+        };
+        Ok(Self { host: name.to_owned(), port, tls })
+    }
+}
+
+impl fmt::Display for ConnectString {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, server) in self.servers.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
+            let scheme = if server.tls { "tcp+tls://" } else { "" };
+            write!(f, "{comma}{scheme}{server}")?;
+        }
+        if self.chroot.is_root() { Ok(()) } else { write!(f, "{}", self.chroot) }
+    }
+}
+
+impl fmt::Display for Server {
+    /// `HOST:PORT`, also for TLS.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.bracketed(), self.port)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connect_string_is_displayed_in_canonical_form() {
+        for (text, canonical) in [
+            ("localhost", "localhost:2181"),
+            ("a:1,b:2/app/x", "a:1,b:2/app/x"),
+            ("tcp+tls://a:1,b:2", "tcp+tls://a:1,b:2"),
+            ("[::1]:2181/chroot", "[::1]:2181/chroot"),
+            ("10.0.0.1:2181/", "10.0.0.1:2181"),
+        ] {
+            assert_eq!(ConnectString::parse(text).map(|c| c.to_string()).as_deref(), Ok(canonical), "{text}");
+        }
+    }
+
+    #[test]
+    fn invalid_connect_string_names_the_mistake() {
+        for (text, says) in [
+            ("", "names no server"),
+            ("/app", "names no server"),
+            (":2181", "names no host"),
+            ("a:0", "no port"),
+            ("a:x", "no port"),
+            ("a:70000", "no port"),
+            ("a b:1", "not a host name"),
+            ("a:1,,b:2", "names no host"),
+            ("http://a:1", "not a host name"),
+            ("a:1/x/../y", "chroot"),
+            ("a:1//", "chroot"),
+        ] {
+            let error = ConnectString::parse(text).expect_err(text).to_string();
+            assert!(error.contains(says), "{text}: {error}");
+        }
+    }
+}

@@ -1,0 +1,355 @@
+//! A proxy in this process between `zookeeper_client` and the servers. It adds TLS and the limits that the client (0.11.2,
+//! `session/mod.rs`) lacks: the client reads replies of any length, and queues watch events without a limit.
+//!
+//! The client connects to a port on loopback. A connection to a server that exceeds the limits is closed, which ends in a new session.
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::io::{
+    AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter, copy, copy_buf,
+};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_util::either::Either;
+use tokio_util::sync::CancellationToken;
+use zooscope_protocol::Zxid;
+
+use super::connect::{ConnectOptions, Server};
+use crate::telemetry::error_chain;
+
+/// Applies to the connection and to the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long answers are still forwarded after the client has closed its side.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+const BUFFER_BYTES: usize = 64 * 1024;
+/// ZooKeeper accepts no longer path in a request.
+const MAX_EVENT_BYTES: usize = 1024 * 1024 + 64;
+/// The client sends this instead of a session request to find a server that accepts writes.
+const ISRO_COMMAND: &[u8; 4] = b"isro";
+const MAX_ISRO_ANSWER_BYTES: u64 = 64;
+/// The xid of watch events (`ClientCnxn.NOTIFICATION_XID`).
+const EVENT_XID: [u8; 4] = (-1_i32).to_be_bytes();
+/// Each reply starts with its xid and the last transaction that the server has applied.
+const HEADER_BYTES: usize = 12;
+
+/// Listens on one port for each server until it is dropped. Open connections continue until one side closes them.
+#[derive(Debug)]
+pub(super) struct Relay {
+    pub(super) addresses: Vec<SocketAddr>,
+    pub(super) traffic: Arc<Traffic>,
+    pub(super) backlog: Arc<EventBacklog>,
+    /// Why the last attempt to reach a server failed.
+    connect_error: Arc<Mutex<Option<String>>>,
+    stop: CancellationToken,
+}
+
+struct Upstream {
+    server: Server,
+    tls: Option<TlsConnector>,
+    max_reply_bytes: usize,
+    traffic: Arc<Traffic>,
+    backlog: Arc<EventBacklog>,
+    connect_error: Arc<Mutex<Option<String>>>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Traffic {
+    /// The server of the newest connection.
+    pub(super) server: Mutex<Option<Server>>,
+    /// The server sends one for each request.
+    pub(super) replies: AtomicI64,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum RelayError {
+    #[error("cannot connect to the server")]
+    Unreachable(#[source] io::Error),
+    #[error("connecting to the server timed out")]
+    ConnectTimeout,
+    #[error("the server's certificate is not trusted")]
+    UntrustedCertificate(#[source] io::Error),
+    #[error("the server's host name cannot be part of a certificate")]
+    InvalidServerName,
+    #[error("the server announced a reply of {0} bytes, which is invalid or too long")]
+    InvalidReplyLength(i32),
+    #[error("the server sends events faster than they are processed")]
+    TooManyEvents,
+    #[error("the connection was lost")]
+    Io(#[from] io::Error),
+}
+
+impl Relay {
+    /// Errors: there is no free port, or the certificates cannot be read.
+    pub(super) async fn start(options: &ConnectOptions) -> io::Result<Self> {
+        // Read for each session, because certificates are renewed while the console runs.
+        let tls = options.tls.as_ref().map(|files| files.client_config()).transpose();
+        let tls = tls.map_err(|(key, why)| io::Error::other(format!("tls.{key}: {why}")))?;
+        let tls = tls.map(TlsConnector::from);
+        let traffic = Arc::new(Traffic::default());
+        let backlog = Arc::new(EventBacklog::default());
+        let connect_error = Arc::new(Mutex::new(None));
+        let stop = CancellationToken::new();
+        let mut addresses = Vec::new();
+        for server in options.connect.servers() {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+            addresses.push(listener.local_addr()?);
+            let upstream = Upstream {
+                server: server.clone(),
+                tls: tls.clone().filter(|_| server.tls),
+                max_reply_bytes: options.max_reply_bytes,
+                traffic: traffic.clone(),
+                backlog: backlog.clone(),
+                connect_error: connect_error.clone(),
+            };
+            tokio::spawn(stop.clone().run_until_cancelled_owned(accept(listener, Arc::new(upstream))));
+        }
+        Ok(Self { addresses, traffic, backlog, connect_error, stop })
+    }
+
+    /// The connect string for the client, without a chroot.
+    pub(super) fn servers(&self) -> String {
+        let addresses: Vec<_> = self.addresses.iter().map(ToString::to_string).collect();
+        addresses.join(",")
+    }
+
+    pub(super) fn connect_error(&self) -> Option<String> {
+        self.connect_error.lock().clone()
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        self.stop.cancel();
+    }
+}
+
+async fn accept(listener: TcpListener, upstream: Arc<Upstream>) {
+    loop {
+        let Ok((client, peer)) = listener.accept().await else {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            continue;
+        };
+        let Ok(local) = client.local_addr() else { continue };
+        if !is_same_user(peer, local) {
+            tracing::warn!(%peer, "rejected another user's connection to ZooKeeper through the console");
+            continue;
+        }
+        let upstream = upstream.clone();
+        tokio::spawn(async move {
+            let address = &upstream.server;
+            let server = match upstream.connect().await {
+                Ok(server) => server,
+                Err(error) => {
+                    // Before the client's connection is closed, so that the client's error can be explained.
+                    *upstream.connect_error.lock() = Some(format!("{address}: {}", error_chain(&error)));
+                    return;
+                }
+            };
+            // The client notices and reports a lost connection.
+            if let Err(error) = upstream.forward(client, server).await
+                && !matches!(error, RelayError::Io(_))
+            {
+                tracing::warn!(server = %address, error = %error_chain(&error), "closed the connection to ZooKeeper");
+            }
+        });
+    }
+}
+
+impl Upstream {
+    async fn connect(&self) -> Result<Either<TcpStream, TlsStream<TcpStream>>, RelayError> {
+        let host = &self.server.host;
+        let connecting = TcpStream::connect((host.as_str(), self.server.port));
+        let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| RelayError::ConnectTimeout)?;
+        let stream = stream.map_err(RelayError::Unreachable)?;
+        stream.set_nodelay(true)?;
+        let Some(tls) = &self.tls else { return Ok(Either::Left(stream)) };
+        let name = ServerName::try_from(host.clone()).map_err(|_| RelayError::InvalidServerName)?;
+        let handshake = timeout(CONNECT_TIMEOUT, tls.connect(name, stream)).await;
+        let stream = handshake.map_err(|_| RelayError::ConnectTimeout)?;
+        Ok(Either::Right(stream.map_err(RelayError::UntrustedCertificate)?))
+    }
+
+    async fn forward(
+        &self,
+        client: TcpStream,
+        server: impl AsyncRead + AsyncWrite + Unpin,
+    ) -> Result<(), RelayError> {
+        client.set_nodelay(true)?;
+        let (mut from_client, mut to_client) = client.into_split();
+        let (mut from_server, mut to_server) = tokio::io::split(server);
+        let mut first = [0; 4];
+        from_client.read_exact(&mut first).await?;
+        to_server.write_all(&first).await?;
+        to_server.flush().await?;
+        let up = async {
+            copy(&mut from_client, &mut to_server).await?;
+            to_server.shutdown().await
+        };
+        let down = async {
+            if &first == ISRO_COMMAND {
+                copy(&mut (&mut from_server).take(MAX_ISRO_ANSWER_BYTES), &mut to_client).await?;
+                return Ok(());
+            }
+            self.forward_replies(&mut from_server, &mut to_client).await
+        };
+        tokio::pin!(up, down);
+        tokio::select! {
+            closed = &mut up => {
+                closed?;
+                timeout(DRAIN_TIMEOUT, down).await.unwrap_or(Ok(()))
+            }
+            ended = &mut down => ended,
+        }
+    }
+
+    /// Enforces the limits on replies and events.
+    async fn forward_replies(
+        &self,
+        server: &mut (impl AsyncRead + Unpin),
+        client: &mut (impl AsyncWrite + Unpin),
+    ) -> Result<(), RelayError> {
+        let mut server = BufReader::with_capacity(BUFFER_BYTES, server);
+        let mut client = BufWriter::with_capacity(BUFFER_BYTES, client);
+        *self.traffic.server.lock() = Some(self.server.clone());
+        let mut last_zxid = Zxid::default();
+        loop {
+            // Flush before waiting for more.
+            if server.buffer().len() < 4 + HEADER_BYTES {
+                client.flush().await?;
+            }
+            let mut length_prefix = [0; 4];
+            match server.read_exact(&mut length_prefix).await {
+                Ok(_) => {}
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
+                Err(error) => return Err(error.into()),
+            }
+            let announced = i32::from_be_bytes(length_prefix);
+            let length = usize::try_from(announced)
+                .ok()
+                .filter(|length| (HEADER_BYTES..=self.max_reply_bytes).contains(length));
+            let length = length.ok_or(RelayError::InvalidReplyLength(announced))?;
+            let (mut xid, mut zxid) = ([0; 4], [0; 8]);
+            server.read_exact(&mut xid).await?;
+            server.read_exact(&mut zxid).await?;
+            if xid == EVENT_XID {
+                if length > MAX_EVENT_BYTES {
+                    return Err(RelayError::InvalidReplyLength(announced));
+                }
+                if !self.backlog.has_room() {
+                    client.flush().await?;
+                }
+                self.backlog.reserve(length, last_zxid).await?;
+            } else {
+                last_zxid = Zxid(i64::from_be_bytes(zxid));
+                self.traffic.replies.fetch_add(1, Ordering::Relaxed);
+            }
+            client.write_all(&length_prefix).await?;
+            client.write_all(&xid).await?;
+            client.write_all(&zxid).await?;
+            let rest = (length - HEADER_BYTES) as u64;
+            if copy_buf(&mut (&mut server).take(rest), &mut client).await? < rest {
+                client.flush().await?;
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Counts the events that were forwarded and not received from the client's queue yet.
+#[derive(Debug, Default)]
+pub(super) struct EventBacklog {
+    pending: Mutex<PendingEvents>,
+    released: Notify,
+}
+
+#[derive(Debug, Default)]
+struct PendingEvents {
+    /// The length of each event, and the zxid of the last reply before it.
+    events: VecDeque<(usize, Zxid)>,
+    bytes: usize,
+}
+
+impl PendingEvents {
+    fn has_room(&self) -> bool {
+        self.events.len() < EventBacklog::MAX_EVENTS && self.bytes < EventBacklog::MAX_BYTES
+    }
+}
+
+impl EventBacklog {
+    const MAX_EVENTS: usize = 50_000;
+    const MAX_BYTES: usize = 16 * 1024 * 1024;
+    const TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 500 } else { 10_000 });
+
+    fn has_room(&self) -> bool {
+        self.pending.lock().has_room()
+    }
+
+    /// Waits until there is room for an event, and counts it. Errors: [`RelayError::TooManyEvents`].
+    async fn reserve(&self, length: usize, last_zxid: Zxid) -> Result<(), RelayError> {
+        let reservation = async {
+            loop {
+                let released = self.released.notified();
+                {
+                    let mut pending = self.pending.lock();
+                    if pending.has_room() {
+                        pending.events.push_back((length, last_zxid));
+                        pending.bytes += length;
+                        return;
+                    }
+                }
+                released.await;
+            }
+        };
+        timeout(Self::TIMEOUT, reservation).await.map_err(|_| RelayError::TooManyEvents)
+    }
+
+    /// Removes the oldest event. Returns the zxid of the last reply before it.
+    pub(super) fn release(&self) -> Zxid {
+        let mut pending = self.pending.lock();
+        let (length, last_zxid) = pending.events.pop_front().unwrap_or_default();
+        pending.bytes -= length;
+        drop(pending);
+        // A session has only one connection at a time, so only one task waits.
+        self.released.notify_one();
+        last_zxid
+    }
+}
+
+/// Whether the other end of a loopback connection belongs to the console's user. Others must not use its client certificate. Only
+/// Linux provides this information.
+fn is_same_user(peer: SocketAddr, local: SocketAddr) -> bool {
+    match std::fs::read_to_string("/proc/self/net/tcp") {
+        Ok(table) => socket_owner(&table, peer, local) == Some(rustix::process::geteuid().as_raw()),
+        Err(_) => true,
+    }
+}
+
+/// Finds the user of the socket with these addresses in the kernel's table (`proc(5)`, `/proc/net/tcp`).
+fn socket_owner(table: &str, local: SocketAddr, remote: SocketAddr) -> Option<u32> {
+    let (local, remote) = (format_for_table(local)?, format_for_table(remote)?);
+    table.lines().skip(1).find_map(|line| {
+        let mut fields = line.split_ascii_whitespace().skip(1);
+        let found = fields.next() == Some(local.as_str()) && fields.next() == Some(remote.as_str());
+        // The next fields are state, queues, timer, retransmissions and user.
+        if found { fields.nth(4)?.parse().ok() } else { None }
+    })
+}
+
+/// The table contains an IPv4 address as one number in the machine's byte order.
+fn format_for_table(address: SocketAddr) -> Option<String> {
+    let IpAddr::V4(ip) = address.ip() else { return None };
+    Some(format!("{:08X}:{:04X}", u32::from_ne_bytes(ip.octets()), address.port()))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,217 @@
+//! Connects a real client to a misbehaving server through the relay.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::*;
+use crate::zookeeper::{ConnectString, ConnectionState, Session, WatchEvent};
+
+/// What the server sends after the watch is set.
+#[derive(Debug, Clone, Copy)]
+enum Misbehavior {
+    /// Announces a reply of this length, and sends zeros as long as they are accepted.
+    ReplyLength(i32),
+    /// Sends up to this many events.
+    Events(u64),
+    /// Sends one event of this length.
+    Event(usize),
+    None,
+}
+
+/// Returns also how many bytes or events were accepted from the server.
+async fn start_server(misbehavior: Misbehavior) -> (ConnectOptions, Arc<AtomicU64>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let connect = ConnectString::parse(&listener.local_addr().unwrap().to_string()).unwrap();
+    let accepted = Arc::new(AtomicU64::new(0));
+    let counting = accepted.clone();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(serve(stream, misbehavior, counting.clone()));
+        }
+    });
+    let max_reply_bytes = 4 * 1024 * 1024;
+    (ConnectOptions { connect, tls: None, credentials: None, max_reply_bytes }, accepted)
+}
+
+async fn frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
+    let length = stream.read_i32().await?;
+    let mut frame = vec![0; usize::try_from(length).unwrap_or_default()];
+    stream.read_exact(&mut frame).await?;
+    Ok(frame)
+}
+
+fn framed(body: &[u8]) -> Vec<u8> {
+    [&u32::try_from(body.len()).unwrap().to_be_bytes(), body].concat()
+}
+
+fn reply(number: [u8; 4], body: &[u8]) -> Vec<u8> {
+    framed(&[&number, &1_i64.to_be_bytes()[..], &0_i32.to_be_bytes(), body].concat())
+}
+
+/// A created event for a path of this length.
+fn event(path: usize) -> Vec<u8> {
+    let length = i32::try_from(path).unwrap().to_be_bytes();
+    let path = format!("/{}", "x".repeat(path - 1));
+    reply(EVENT_XID, &[&1_i32.to_be_bytes()[..], &3_i32.to_be_bytes(), &length, path.as_bytes()].concat())
+}
+
+async fn serve(
+    mut stream: TcpStream,
+    misbehavior: Misbehavior,
+    accepted: Arc<AtomicU64>,
+) -> std::io::Result<()> {
+    frame(&mut stream).await?;
+    let session =
+        [&[0; 4][..], &15_000_i32.to_be_bytes(), &7_i64.to_be_bytes(), &16_i32.to_be_bytes(), &[1; 16], &[0]];
+    stream.write_all(&framed(&session.concat())).await?;
+    loop {
+        let request = frame(&mut stream).await?;
+        let number: [u8; 4] = request[..4].try_into().unwrap();
+        stream.write_all(&reply(number, &[0; 4])).await?;
+        // `addWatch`
+        if request[4..8] == 106_i32.to_be_bytes() {
+            break;
+        }
+    }
+    match misbehavior {
+        Misbehavior::ReplyLength(length) => {
+            stream.write_all(&length.to_be_bytes()).await?;
+            loop {
+                stream.write_all(&[0; 4_096]).await?;
+                accepted.fetch_add(4_096, Ordering::Relaxed);
+            }
+        }
+        Misbehavior::Events(count) => {
+            let event = event(101);
+            for _ in 0..count {
+                stream.write_all(&event).await?;
+                accepted.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        // The other 28 bytes are xid, zxid, error, type, state and the length of the path.
+        Misbehavior::Event(length) => stream.write_all(&event(length - 28)).await?,
+        Misbehavior::None => {}
+    }
+    while frame(&mut stream).await.is_ok() {}
+    Ok(())
+}
+
+fn resident_kib() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap_or("0 kB");
+    line.trim().trim_end_matches(" kB").parse().unwrap()
+}
+
+async fn wait_until_disconnected(session: &Session) {
+    let start = Instant::now();
+    while session.connection_state() == ConnectionState::Connected {
+        assert!(start.elapsed() < Duration::from_secs(20), "still connected");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+#[tokio::test]
+async fn invalid_reply_length_ends_the_connection() {
+    for length in [i32::MAX, i32::MIN, -2, -1, 0, 3, 4 * 1024 * 1024 + 1] {
+        let (access, accepted) = start_server(Misbehavior::ReplyLength(length)).await;
+        let before = resident_kib();
+        let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+        let _watch = session.watch().await.unwrap();
+        wait_until_disconnected(&session).await;
+        // Some of the data is in the socket buffers of the kernel.
+        assert!(accepted.load(Ordering::Relaxed) < 16 * 1024 * 1024, "{length}");
+        assert!(
+            resident_kib() < before + 48 * 1024,
+            "{length}: {before} KiB before, {} KiB after",
+            resident_kib()
+        );
+    }
+}
+
+#[tokio::test]
+async fn unread_events_are_limited() {
+    const EVENTS: u64 = 1_000_000;
+    let (access, accepted) = start_server(Misbehavior::Events(EVENTS)).await;
+    let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+    let before = resident_kib();
+    let mut watch = session.watch().await.unwrap();
+    // The client reconnects immediately, so its state may not show the lost connection. Wait until the relay accepts no more events.
+    let mut forwarded = 0;
+    while forwarded == 0 || forwarded != accepted.load(Ordering::Relaxed) {
+        forwarded = accepted.load(Ordering::Relaxed);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+    assert!(forwarded < EVENTS, "the relay accepted all events");
+    assert!(resident_kib() < before + 64 * 1024, "{before} KiB before, {} KiB after", resident_kib());
+    // The client receives the forwarded events, then the loss of the connection.
+    let mut received = 0;
+    while let WatchEvent::Znode { .. } = watch.next().await {
+        received += 1;
+    }
+    assert_eq!(received, EventBacklog::MAX_EVENTS, "{forwarded}");
+}
+
+#[tokio::test]
+async fn oversized_event_ends_the_connection() {
+    for (length, accepted) in [(MAX_EVENT_BYTES, true), (MAX_EVENT_BYTES + 1, false)] {
+        let (access, _) = start_server(Misbehavior::Event(length)).await;
+        let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+        let mut watch = session.watch().await.unwrap();
+        let event = watch.next().await;
+        let received = matches!(event, WatchEvent::Znode { .. } | WatchEvent::Unreadable(_));
+        assert_eq!(received, accepted, "{length}");
+    }
+}
+
+#[tokio::test]
+async fn read_events_are_not_delayed() {
+    const EVENTS: u64 = 200_000;
+    let (access, _) = start_server(Misbehavior::Events(EVENTS)).await;
+    let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+    let mut watch = session.watch().await.unwrap();
+    for number in 0..EVENTS {
+        assert!(matches!(watch.next().await, WatchEvent::Znode { .. }), "{number}");
+    }
+    assert_eq!(session.connection_state(), ConnectionState::Connected);
+}
+
+#[tokio::test]
+async fn dropped_session_closes_its_port() {
+    let (access, _) = start_server(Misbehavior::None).await;
+    let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+    let address = session.relay.addresses[0];
+    drop(session);
+    let start = Instant::now();
+    while TcpStream::connect(address).await.is_ok() {
+        assert!(start.elapsed() < Duration::from_secs(5), "the port is still open");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn connection_of_this_process_is_accepted() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let (server, peer) = listener.accept().unwrap();
+    assert!(is_same_user(peer, server.local_addr().unwrap()));
+    drop(client);
+    let unknown = SocketAddr::from(([127, 0, 0, 1], 1));
+    assert!(!is_same_user(unknown, server.local_addr().unwrap()));
+}
+
+#[test]
+fn socket_table_is_parsed() {
+    let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n   \
+                 0: 0100007F:C350 0100007F:1F90 01 00000000:00000000 00:00000000 00000000  1000        0 12345 1\n";
+    let local = SocketAddr::from(([127, 0, 0, 1], 50_000));
+    let remote = SocketAddr::from(([127, 0, 0, 1], 8_080));
+    if cfg!(target_endian = "little") {
+        assert_eq!(socket_owner(table, local, remote), Some(1_000));
+        assert_eq!(socket_owner(table, remote, local), None);
+    }
+}

@@ -1,0 +1,364 @@
+//! A session with ZooKeeper.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use zookeeper_client as zk;
+use zooscope_protocol::action::CreateMode;
+use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+
+use super::Error;
+use super::connect::{ConnectOptions, Scheme};
+use super::relay::{EventBacklog, Relay};
+use super::srvr::count_requests;
+
+/// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The bits of ZooKeeper's permissions.
+const PERMISSIONS: [(zk::Permission, u32); 5] = [
+    (zk::Permission::READ, 1),
+    (zk::Permission::WRITE, 2),
+    (zk::Permission::CREATE, 4),
+    (zk::Permission::DELETE, 8),
+    (zk::Permission::ADMIN, 16),
+];
+
+/// The ACL of the console's own znodes: everybody may read them, only the console may change them.
+static CONSOLE_ACL: [zk::Acl; 2] = [
+    zk::Acl::new_const(zk::Permission::ALL, "auth", ""),
+    zk::Acl::new_const(zk::Permission::READ, "world", "anyone"),
+];
+
+/// The session is closed when the last clone is dropped.
+#[derive(Debug, Clone)]
+pub struct Session {
+    client: zk::Client,
+    authenticated: bool,
+    // After the client, because it forwards the request that closes the session.
+    pub(super) relay: Arc<Relay>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConnectionState {
+    Connected,
+    /// The server has lost its quorum.
+    ReadOnly,
+    Disconnected,
+}
+
+/// A recursive watch on everything below the chroot. The connection is closed if its events are not received fast enough.
+#[derive(Debug)]
+pub struct Watch {
+    watcher: zk::PersistentWatcher,
+    backlog: Arc<EventBacklog>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum WatchEvent {
+    Znode {
+        kind: EventKind,
+        path: ZnodePath,
+        /// Servers before 3.9 don't send it.
+        zxid: Option<Zxid>,
+        /// The last transaction that was known before the event. The server sends an event before any reply that reflects the change,
+        /// so a value of the znode includes the change if it is newer than this transaction.
+        previous_zxid: Zxid,
+    },
+    /// The state of the connection has changed.
+    Connection,
+    /// The path is invalid.
+    Unreadable(String),
+    /// The session has ended. There are no further events.
+    Ended,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Read {
+    /// Data and stat.
+    Data(ZnodePath),
+    Children(ZnodePath),
+}
+
+#[derive(Debug, Clone)]
+pub enum ReadResult {
+    Data(Vec<u8>, Stat),
+    /// The names in no particular order.
+    Children(Vec<String>),
+    /// Only this read of the batch failed.
+    Failed(Error),
+}
+
+/// An operation in a transaction. The numbers are data versions.
+#[derive(Debug, Clone)]
+pub enum Write {
+    Check(ZnodePath, i32),
+    Delete(ZnodePath, i32),
+    Data(ZnodePath, i32, Vec<u8>),
+    Create {
+        path: ZnodePath,
+        data: Vec<u8>,
+        /// `None` for the ACL of the console's own znodes.
+        acl: Option<Vec<AclEntry>>,
+        mode: CreateMode,
+    },
+}
+
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum CommitError {
+    /// Nothing was changed.
+    #[error("write {index} of the transaction was refused")]
+    Refused {
+        index: usize,
+        #[source]
+        source: Error,
+    },
+    #[error("the transaction failed")]
+    Failed(#[source] Error),
+}
+
+impl Session {
+    /// Errors: [`Error::NoAnswer`] if no server with a valid certificate answers within about `session_timeout`.
+    pub async fn open(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
+        let relay = Relay::start(options).await.map_err(|error| Error::Connect(error.to_string()))?;
+        let mut connector = zk::Client::connector()
+            .with_session_timeout(session_timeout)
+            .with_readonly(true)
+            .with_fail_eagerly();
+        if let Some(credentials) = &options.credentials {
+            let (user, password) = (&credentials.user, credentials.password.expose());
+            connector = match credentials.scheme {
+                Scheme::Digest => connector.with_auth("digest", format!("{user}:{password}").as_bytes()),
+                Scheme::Sasl => {
+                    connector.with_sasl(zk::SaslOptions::digest_md5(user.clone(), password.to_owned()))
+                }
+            };
+        }
+        let chroot = options.connect.chroot();
+        let chroot = if chroot.is_root() { "" } else { chroot.as_str() };
+        let client = connector.connect(&format!("{}{chroot}", relay.servers())).await;
+        let client = client.map_err(|error| match Error::from(error) {
+            Error::NoAnswer => relay.connect_error().map_or(Error::NoAnswer, Error::Connect),
+            error => error,
+        })?;
+        if let Some(error) = relay.connect_error() {
+            tracing::warn!(error, "connected to ZooKeeper, but another of its servers cannot be used");
+        }
+        Ok(Self { client, authenticated: options.credentials.is_some(), relay: Arc::new(relay) })
+    }
+
+    pub fn id(&self) -> SessionId {
+        SessionId(self.client.session_id().0)
+    }
+
+    pub fn timeout(&self) -> Duration {
+        self.client.session_timeout()
+    }
+
+    pub fn connection_state(&self) -> ConnectionState {
+        match self.client.state() {
+            zk::SessionState::SyncConnected => ConnectionState::Connected,
+            zk::SessionState::ConnectedReadOnly => ConnectionState::ReadOnly,
+            _ => ConnectionState::Disconnected,
+        }
+    }
+
+    /// Counts the requests of other clients. Only the difference of two counts has a meaning; writes may count twice. `None` if the
+    /// server does not answer `srvr`.
+    pub async fn count_other_requests(&self) -> Option<i64> {
+        let traffic = &self.relay.traffic;
+        let server = traffic.server.lock().clone()?;
+        let requests = count_requests(&server).await?;
+        Some(requests.wrapping_sub(traffic.replies.load(Ordering::Relaxed)))
+    }
+
+    /// Errors: [`Error::Unsupported`] on servers before 3.6.
+    pub async fn watch(&self) -> Result<Watch, Error> {
+        let watcher = with_timeout(self.client.watch("/", zk::AddWatchMode::PersistentRecursive)).await?;
+        Ok(Watch { watcher, backlog: self.relay.backlog.clone() })
+    }
+
+    /// Reads a batch in one request. The results are in the order of the reads.
+    pub async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
+        let mut reader = self.client.new_multi_reader();
+        for read in reads {
+            match read {
+                Read::Data(path) => reader.add_get_data(path.as_str())?,
+                Read::Children(path) => reader.add_get_children(path.as_str())?,
+            }
+        }
+        let answers = with_timeout(reader.commit()).await?;
+        Ok(answers.into_iter().map(to_read_result).collect())
+    }
+
+    /// `None` if the znode does not exist. No permission is needed.
+    pub async fn stat(&self, path: &ZnodePath) -> Result<Option<Stat>, Error> {
+        Ok(with_timeout(self.client.check_stat(path.as_str())).await?.map(|found| to_stat(&found)))
+    }
+
+    pub async fn data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), Error> {
+        let (data, found) = with_timeout(self.client.get_data(path.as_str())).await?;
+        Ok((data, to_stat(&found)))
+    }
+
+    pub async fn children(&self, path: &ZnodePath) -> Result<Vec<String>, Error> {
+        with_timeout(self.client.list_children(path.as_str())).await
+    }
+
+    pub async fn acl(&self, path: &ZnodePath) -> Result<Vec<AclEntry>, Error> {
+        self.acl_and_stat(path).await.map(|(acl, _)| acl)
+    }
+
+    pub async fn acl_and_stat(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
+        let (acls, found) = with_timeout(self.client.get_acl(path.as_str())).await?;
+        Ok((acls.iter().map(to_acl_entry).collect(), to_stat(&found)))
+    }
+
+    /// Replaces an ACL of this version and returns the new stat.
+    pub async fn set_acl(&self, path: &ZnodePath, acl: &[AclEntry], acl_version: i32) -> Result<Stat, Error> {
+        let acl: Vec<zk::Acl> = acl.iter().map(from_acl_entry).collect();
+        Ok(to_stat(&with_timeout(self.client.set_acl(path.as_str(), &acl, Some(acl_version))).await?))
+    }
+
+    /// Waits until the server has caught up with the leader.
+    pub async fn sync(&self) -> Result<(), Error> {
+        with_timeout(self.client.sync("/")).await
+    }
+
+    /// Replaces data of this version and returns the new stat.
+    pub async fn set_data(&self, path: &ZnodePath, data: &[u8], version: i32) -> Result<Stat, Error> {
+        Ok(to_stat(&with_timeout(self.client.set_data(path.as_str(), data, Some(version))).await?))
+    }
+
+    /// Creates a persistent znode with the ACL of the console's own znodes.
+    pub async fn create(&self, path: &ZnodePath, data: &[u8]) -> Result<(), Error> {
+        let options = zk::CreateMode::Persistent.with_acls(self.console_acl());
+        with_timeout(self.client.create(path.as_str(), data, &options)).await.map(drop)
+    }
+
+    pub async fn delete(&self, path: &ZnodePath, version: i32) -> Result<(), Error> {
+        with_timeout(self.client.delete(path.as_str(), Some(version))).await
+    }
+
+    /// Executes all writes or none. Returns the paths of the created znodes.
+    pub async fn commit(&self, writes: &[Write]) -> Result<Vec<ZnodePath>, CommitError> {
+        let failed = |error: zk::Error| CommitError::Failed(error.into());
+        let mut writer = self.client.new_multi_writer();
+        for write in writes {
+            match write {
+                Write::Check(path, version) => writer.add_check_version(path.as_str(), *version),
+                Write::Delete(path, version) => writer.add_delete(path.as_str(), Some(*version)),
+                Write::Data(path, version, data) => writer.add_set_data(path.as_str(), data, Some(*version)),
+                Write::Create { path, data, acl, mode } => {
+                    let acls: Option<Vec<zk::Acl>> =
+                        acl.as_ref().map(|entries| entries.iter().map(from_acl_entry).collect());
+                    let acls = acls.as_deref().map_or(self.console_acl(), zk::Acls::new);
+                    writer.add_create(path.as_str(), data, &create_options(*mode, acls))
+                }
+            }
+            .map_err(failed)?;
+        }
+        let results = match timeout(REQUEST_TIMEOUT, writer.commit()).await {
+            Ok(results) => results.map_err(|error| match error {
+                zk::MultiWriteError::OperationFailed { index, source } => {
+                    CommitError::Refused { index, source: source.into() }
+                }
+                zk::MultiWriteError::RequestFailed { source } => CommitError::Failed(source.into()),
+            })?,
+            Err(_) => return Err(CommitError::Failed(Error::NoAnswer)),
+        };
+        let created = results.into_iter().filter_map(|result| match result {
+            zk::MultiWriteResult::Create { path, .. } => ZnodePath::parse(&path).ok(),
+            _ => None,
+        });
+        Ok(created.collect())
+    }
+
+    /// Without credentials, the console cannot be distinguished from other clients.
+    fn console_acl(&self) -> zk::Acls<'static> {
+        if self.authenticated { zk::Acls::new(&CONSOLE_ACL) } else { zk::Acls::anyone_all() }
+    }
+}
+
+impl Watch {
+    pub async fn next(&mut self) -> WatchEvent {
+        let event = self.watcher.changed().await;
+        let kind = match event.event_type {
+            zk::EventType::NodeCreated => EventKind::Created,
+            zk::EventType::NodeDeleted => EventKind::Deleted,
+            zk::EventType::NodeDataChanged => EventKind::DataChanged,
+            // The client panics if another event is requested after this one.
+            _ if event.session_state.is_terminated() => return WatchEvent::Ended,
+            _ => return WatchEvent::Connection,
+        };
+        let previous_zxid = self.backlog.release();
+        match ZnodePath::parse(&event.path) {
+            Ok(path) => {
+                let zxid = (event.zxid != zk::WatchedEvent::NO_ZXID).then_some(Zxid(event.zxid));
+                WatchEvent::Znode { kind, path, zxid, previous_zxid }
+            }
+            Err(_) => WatchEvent::Unreadable(event.path),
+        }
+    }
+}
+
+async fn with_timeout<T>(request: impl Future<Output = Result<T, zk::Error>>) -> Result<T, Error> {
+    match timeout(REQUEST_TIMEOUT, request).await {
+        Ok(answer) => answer.map_err(Error::from),
+        Err(_) => Err(Error::NoAnswer),
+    }
+}
+
+fn create_options(mode: CreateMode, acls: zk::Acls<'_>) -> zk::CreateOptions<'_> {
+    match mode {
+        CreateMode::Persistent => zk::CreateMode::Persistent.with_acls(acls),
+        CreateMode::Sequential => zk::CreateMode::PersistentSequential.with_acls(acls),
+        CreateMode::Container => zk::CreateMode::Container.with_acls(acls),
+        CreateMode::Ttl(ms) => zk::CreateMode::Persistent.with_acls(acls).with_ttl(Duration::from_millis(ms)),
+    }
+}
+
+fn to_read_result(answer: zk::MultiReadResult) -> ReadResult {
+    match answer {
+        zk::MultiReadResult::Data { data, stat: found } => ReadResult::Data(data, to_stat(&found)),
+        zk::MultiReadResult::Children { children } => ReadResult::Children(children),
+        zk::MultiReadResult::Error { err } => ReadResult::Failed(err.into()),
+        _ => ReadResult::Failed(Error::Unsupported),
+    }
+}
+
+fn to_stat(found: &zk::Stat) -> Stat {
+    Stat {
+        czxid: Zxid(found.czxid),
+        mzxid: Zxid(found.mzxid),
+        ctime: Timestamp(found.ctime),
+        mtime: Timestamp(found.mtime),
+        version: found.version,
+        cversion: found.cversion,
+        aversion: found.aversion,
+        ephemeral_owner: found.ephemeral_owner,
+        data_length: found.data_length,
+        num_children: found.num_children,
+        pzxid: Zxid(found.pzxid),
+    }
+}
+
+fn to_acl_entry(acl: &zk::Acl) -> AclEntry {
+    let granted = PERMISSIONS.iter().filter(|(permission, _)| acl.permission().has(*permission));
+    AclEntry {
+        scheme: acl.scheme().to_owned(),
+        id: acl.id().to_owned(),
+        permissions: granted.map(|(_, bit)| bit).sum(),
+    }
+}
+
+fn from_acl_entry(entry: &AclEntry) -> zk::Acl {
+    let permission = PERMISSIONS
+        .into_iter()
+        .filter(|(_, bit)| entry.permissions & bit != 0)
+        .fold(zk::Permission::NONE, |sum, (permission, _)| sum | permission);
+    zk::Acl::new(permission, zk::AuthId::new(&entry.scheme, &entry.id))
+}
