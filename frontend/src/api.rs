@@ -1,252 +1,306 @@
-//! Requests: what is asked once, and what is done.
+//! The HTTP API of the console.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use wasm_bindgen::JsCast;
-use wasm_bindgen::JsValue;
+use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
-use zooscope_protocol::action::Executed;
+use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
-    ApprovalBody, AuditAction, AuditPage, Decide, Execute, FreezeBody, HEADER, Login, LoginOffer, MayBody,
-    PlanBody, Problem, SessionBody, SignIn, StepUp, Waiting,
+    ApprovalBody, ApprovalDecision, ApprovalRequired, AuditAction, AuditPage, CSRF_HEADER, ExecuteRequest,
+    FreezeBody, LoginMethod, LoginRequest, PermissionsBody, PlanBody, Problem, SignInSession, StepUpRequest,
+    UserBody, ZnodeValue,
 };
 use zooscope_protocol::bulk::{BulkPlanBody, BulkProgress, BulkRequest};
-use zooscope_protocol::recipe::{KnownRecipe, Trial};
-use zooscope_protocol::{Action, Declaration, Node, RefusalCode, ZnodePath};
+use zooscope_protocol::history::{
+    ContentionBy, ContentionMap, HistoryStep, IncidentPage, LockTimeline, MuteRequest, RecordedPeriod,
+};
+use zooscope_protocol::recipe::{BuiltInRecipe, RecipeTrial};
+use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::{Action, Declaration, Node, RefusalCode, Timestamp, ZnodePath};
 
-use crate::route::encode;
-use crate::text;
-use crate::who;
+use crate::format::json_name;
+use crate::router::{encode, redirect_to_sign_in};
+use crate::timeline::TimeRange;
 
-/// Why a request has no answer of the kind that was asked for.
+type Result<T, E = ApiError> = std::result::Result<T, E>;
+
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Failure {
-    /// The server says why.
+pub(crate) enum ApiError {
     Problem(Box<Problem>),
-    /// The server says why, with a code that this program does not know: the server is newer.
-    Said(String),
-    /// The server was not reached, or its answer makes no sense; what it was.
+    /// An error with a code that this version of the site does not know.
+    UnknownProblem(String),
+    /// The server did not answer, or the response was not understood.
     Unreachable(String),
 }
 
-impl Failure {
-    /// The sentence for the operator.
-    pub(crate) fn sentence(&self) -> String {
+impl ApiError {
+    pub(crate) fn message(&self) -> String {
         match self {
             Self::Problem(problem) => problem.detail.clone(),
-            Self::Said(detail) => detail.clone(),
-            Self::Unreachable(what) => text::unreachable(what),
+            Self::UnknownProblem(detail) => detail.clone(),
+            Self::Unreachable(what) => {
+                format!("The console did not answer ({what}). Check that it runs and try again.")
+            }
         }
     }
 
-    /// The code, if the server gave one.
     pub(crate) fn code(&self) -> Option<RefusalCode> {
         match self {
             Self::Problem(problem) => Some(problem.code),
-            Self::Said(_) | Self::Unreachable(_) => None,
+            Self::UnknownProblem(_) | Self::Unreachable(_) => None,
         }
     }
 
-    /// Whether it tells of the way to ZooKeeper and not of what was asked about.
-    pub(crate) fn is_of_the_way(&self) -> bool {
+    /// Whether the console could not be reached, or could not reach ZooKeeper.
+    pub(crate) fn is_connection_problem(&self) -> bool {
         matches!(self.code(), None | Some(RefusalCode::NotLive | RefusalCode::Unreachable))
     }
 }
 
-/// What of a problem is for people.
 #[derive(serde::Deserialize)]
-struct Detail {
+struct ProblemDetail {
     detail: String,
 }
 
-/// What of `GET /clusters` the start page needs.
 #[derive(serde::Deserialize)]
 struct ClusterName {
     name: String,
 }
 
-/// The names of the clusters, in their order.
-pub(crate) async fn clusters() -> Result<Vec<String>, Failure> {
+pub(crate) async fn clusters() -> Result<Vec<String>> {
     let clusters: Vec<ClusterName> = get("/api/v1/clusters").await?;
     Ok(clusters.into_iter().map(|cluster| cluster.name).collect())
 }
 
-/// A znode with all its data and its ACL.
-pub(crate) async fn node(cluster: &str, path: &str) -> Result<Node, Failure> {
-    get(&format!("{}/node?path={}", base(cluster), encode(path, true))).await
+pub(crate) const FIRST_DATA_BYTES: usize = 256 * 1024;
+/// Larger data can only be downloaded.
+pub(crate) const MAX_DATA_BYTES: usize = 1024 * 1024;
+
+pub(crate) async fn node(cluster: &str, path: &str, max_bytes: usize) -> Result<Node> {
+    get(&format!("{}/node?path={}&bytes={max_bytes}", cluster_url(cluster), encode(path, true))).await
 }
 
-/// The data of an item, whole.
-pub(crate) async fn data(cluster: &str, path: &ZnodePath) -> Result<Vec<u8>, Failure> {
-    node(cluster, path.as_str()).await.map(|node| node.data.0)
+/// Earlier values that the console has seen, the newest first. Also for a deleted znode.
+pub(crate) async fn earlier_values(cluster: &str, path: &ZnodePath) -> Result<Vec<ZnodeValue>> {
+    get(&format!("{}/node/values?path={}", cluster_url(cluster), encode(path.as_str(), true))).await
 }
 
-/// Asks for the plan of an action and what it demands. Nothing is changed by it.
-pub(crate) async fn plan(cluster: &str, action: &Action) -> Result<PlanBody, Failure> {
-    post(&format!("{}/plans", base(cluster)), action).await
+pub(crate) fn export_url(cluster: &str, path: &str) -> String {
+    format!("{}/export?path={}", cluster_url(cluster), encode(path, true))
 }
 
-/// What came of asking for an execution.
+pub(crate) fn node_data_url(cluster: &str, path: &str) -> String {
+    format!("{}/node/data?path={}", cluster_url(cluster), encode(path, true))
+}
+
+pub(crate) async fn search(
+    cluster: &str,
+    query: &str,
+    all_data: bool,
+    after: Option<&ZnodePath>,
+    limit: usize,
+) -> Result<SearchPage> {
+    let after = after.map(|after| format!("&after={}", encode(after.as_str(), true))).unwrap_or_default();
+    let query = encode(query, true);
+    get(&format!("{}/search?q={query}&all_data={all_data}&limit={limit}{after}", cluster_url(cluster))).await
+}
+
+pub(crate) async fn recorded_period(cluster: &str) -> Result<RecordedPeriod> {
+    get(&format!("{}/history", cluster_url(cluster))).await
+}
+
+/// The nearest change after `at`, or before it. `lock` is the path of a lock, `None` for all.
+pub(crate) async fn history_step(
+    cluster: &str,
+    at: Timestamp,
+    forward: bool,
+    lock: Option<&str>,
+) -> Result<HistoryStep> {
+    let direction = if forward { "next" } else { "previous" };
+    let path = lock.map(|lock| format!("&path={}", encode(lock, true))).unwrap_or_default();
+    get(&format!("{}/history/step?at={at}&to={direction}{path}", cluster_url(cluster))).await
+}
+
+pub(crate) async fn lock_timeline(
+    cluster: &str,
+    path: &str,
+    TimeRange { from, to }: TimeRange,
+    limit: usize,
+) -> Result<LockTimeline> {
+    let (cluster, path) = (cluster_url(cluster), encode(path, true));
+    get(&format!("{cluster}/history/lock?path={path}&from={from}&to={to}&limit={limit}")).await
+}
+
+pub(crate) async fn contention(
+    cluster: &str,
+    TimeRange { from, to }: TimeRange,
+    by: ContentionBy,
+    limit: usize,
+) -> Result<ContentionMap> {
+    let (cluster, by) = (cluster_url(cluster), json_name(&by));
+    get(&format!("{cluster}/history/contention?from={from}&to={to}&by={by}&limit={limit}")).await
+}
+
+/// The newest first. `open` selects those that continue, or those that are over.
+pub(crate) async fn incidents(cluster: &str, open: Option<bool>, limit: usize) -> Result<IncidentPage> {
+    let open = open.map(|open| format!("&open={open}")).unwrap_or_default();
+    get(&format!("{}/incidents?limit={limit}{open}", cluster_url(cluster))).await
+}
+
+/// A report for the post-mortem.
+pub(crate) async fn incident_markdown(cluster: &str, id: u64) -> Result<String> {
+    let url = format!("{}/incidents/{id}", cluster_url(cluster));
+    let (_, text) = request("GET", &url, None, "text/markdown, application/problem+json").await?;
+    Ok(text)
+}
+
+/// 0 minutes end the mute.
+pub(crate) async fn mute_incident(cluster: &str, id: u64, minutes: u32) -> Result<()> {
+    let body = to_json(&MuteRequest { minutes })?;
+    send("POST", &format!("{}/incidents/{id}/mute", cluster_url(cluster)), Some(&body)).await.map(drop)
+}
+
+pub(crate) async fn plan(cluster: &str, action: &Action) -> Result<PlanBody> {
+    post(&format!("{}/plans", cluster_url(cluster)), action).await
+}
+
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Answer {
-    /// The console did it, or says why not.
-    Executed(Executed),
-    /// It waits for the approval of another person.
-    Waits(Box<ApprovalBody>),
+pub(crate) enum ExecuteResponse {
+    /// The action was executed or refused.
+    Executed(ExecutionResult),
+    /// The action needs the approval of a second person first.
+    AwaitsApproval(Box<ApprovalBody>),
 }
 
-/// Executes a plan.
-pub(crate) async fn execute(cluster: &str, digest: &str, body: &Execute) -> Result<Answer, Failure> {
-    let url = format!("{}/plans/{}/execute", base(cluster), encode(digest, false));
-    match answer("POST", &url, Some(&written(body)?)).await? {
-        (202, text) => read::<Waiting>(&text).map(|waiting| Answer::Waits(Box::new(waiting.approval))),
-        (_, text) => read(&text).map(Answer::Executed),
+pub(crate) async fn execute(cluster: &str, digest: &str, body: &ExecuteRequest) -> Result<ExecuteResponse> {
+    let url = format!("{}/plans/{}/execute", cluster_url(cluster), encode(digest, false));
+    match send("POST", &url, Some(&to_json(body)?)).await? {
+        (202, text) => from_json::<ApprovalRequired>(&text)
+            .map(|body| ExecuteResponse::AwaitsApproval(Box::new(body.approval))),
+        (_, text) => from_json(&text).map(ExecuteResponse::Executed),
     }
 }
 
-/// Asks what a bulk would do. Nothing is changed by it.
-pub(crate) async fn plan_bulk(cluster: &str, request: &BulkRequest) -> Result<BulkPlanBody, Failure> {
-    post(&format!("{}/bulk", base(cluster)), request).await
+pub(crate) async fn plan_bulk(cluster: &str, request: &BulkRequest) -> Result<BulkPlanBody> {
+    post(&format!("{}/bulk", cluster_url(cluster)), request).await
 }
 
-/// Begins a bulk that was read.
-pub(crate) async fn begin_bulk(cluster: &str, digest: &str, body: &Execute) -> Result<BulkProgress, Failure> {
-    post(&format!("{}/execute", bulk_at(cluster, digest)), body).await
+pub(crate) async fn start_bulk(cluster: &str, digest: &str, body: &ExecuteRequest) -> Result<BulkProgress> {
+    post(&format!("{}/execute", bulk_url(cluster, digest)), body).await
 }
 
-/// How far a bulk is, with its results from number `after` on.
-pub(crate) async fn bulk(cluster: &str, digest: &str, after: u32) -> Result<BulkProgress, Failure> {
-    get(&format!("{}?after={after}&limit=1000", bulk_at(cluster, digest))).await
+pub(crate) async fn bulk_progress(cluster: &str, digest: &str, after: u32) -> Result<BulkProgress> {
+    get(&format!("{}?after={after}&limit=1000", bulk_url(cluster, digest))).await
 }
 
-/// The bulks that were begun since the console started, without their results.
-pub(crate) async fn bulks(cluster: &str) -> Result<Vec<BulkProgress>, Failure> {
-    get(&format!("{}/bulk", base(cluster))).await
+/// Jobs since the console started, without their results.
+pub(crate) async fn list_bulks(cluster: &str) -> Result<Vec<BulkProgress>> {
+    get(&format!("{}/bulk", cluster_url(cluster))).await
 }
 
-/// Tells a bulk to stop.
-pub(crate) async fn stop_bulk(cluster: &str, digest: &str) -> Result<BulkProgress, Failure> {
-    read(&answer("POST", &format!("{}/stop", bulk_at(cluster, digest)), None).await?.1)
+pub(crate) async fn stop_bulk(cluster: &str, digest: &str) -> Result<BulkProgress> {
+    from_json(&send("POST", &format!("{}/stop", bulk_url(cluster, digest)), None).await?.1)
 }
 
-fn bulk_at(cluster: &str, digest: &str) -> String {
-    format!("{}/bulk/{}", base(cluster), encode(digest, false))
+fn bulk_url(cluster: &str, digest: &str) -> String {
+    format!("{}/bulk/{}", cluster_url(cluster), encode(digest, false))
 }
 
-/// Who is signed in.
-pub(crate) async fn session() -> Result<SessionBody, Failure> {
+pub(crate) async fn session() -> Result<UserBody> {
     get("/api/v1/session").await
 }
 
-/// How one signs in.
-pub(crate) async fn login_offer() -> Result<LoginOffer, Failure> {
+pub(crate) async fn login_offer() -> Result<LoginMethod> {
     get(LOGIN).await
 }
 
-/// Signs in. The session is a cookie that this program does not see.
-pub(crate) async fn sign_in(body: &Login) -> Result<SessionBody, Failure> {
+/// The session is a cookie that scripts cannot read.
+pub(crate) async fn sign_in(body: &LoginRequest) -> Result<UserBody> {
     post(LOGIN, body).await
 }
 
-/// Signs out.
-pub(crate) async fn sign_out() -> Result<(), Failure> {
-    answer("POST", "/api/v1/logout", None).await.map(drop)
+pub(crate) async fn sign_out() -> Result<()> {
+    send("POST", "/api/v1/logout", None).await.map(drop)
 }
 
-/// Proves again who one is.
-pub(crate) async fn step_up(body: &StepUp) -> Result<SessionBody, Failure> {
+pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
     post("/api/v1/session/step-up", body).await
 }
 
-/// One's own sessions.
-pub(crate) async fn sign_ins() -> Result<Vec<SignIn>, Failure> {
+pub(crate) async fn sign_ins() -> Result<Vec<SignInSession>> {
     get(SIGN_INS).await
 }
 
-/// Ends one of one's own sessions.
-pub(crate) async fn end_sign_in(id: &str) -> Result<(), Failure> {
-    answer("POST", &format!("{SIGN_INS}/{}/end", encode(id, false)), None).await.map(drop)
+pub(crate) async fn end_sign_in(id: &str) -> Result<()> {
+    send("POST", &format!("{SIGN_INS}/{}/end", encode(id, false)), None).await.map(drop)
 }
 
-/// Ends all of one's own sessions but this.
-pub(crate) async fn end_other_sign_ins() -> Result<(), Failure> {
-    answer("POST", &format!("{SIGN_INS}/end-others"), None).await.map(drop)
+pub(crate) async fn end_other_sign_ins() -> Result<()> {
+    send("POST", &format!("{SIGN_INS}/end-others"), None).await.map(drop)
 }
 
 const SIGN_INS: &str = "/api/v1/sign-ins";
 
-/// Stops all actions, or lets them go on.
-pub(crate) async fn freeze(body: &FreezeBody) -> Result<SessionBody, Failure> {
+pub(crate) async fn freeze(body: &FreezeBody) -> Result<UserBody> {
     post("/api/v1/freeze", body).await
 }
 
-/// What one may do at a path.
-pub(crate) async fn may(cluster: &str, path: &str) -> Result<MayBody, Failure> {
-    get(&format!("{}/may?path={}", base(cluster), encode(path, true))).await
+pub(crate) async fn permissions(cluster: &str, path: &str) -> Result<PermissionsBody> {
+    get(&format!("{}/may?path={}", cluster_url(cluster), encode(path, true))).await
 }
 
-/// What waits for another person, and was asked for by oneself or may be decided by oneself.
-pub(crate) async fn approvals() -> Result<Vec<ApprovalBody>, Failure> {
+/// Requests that the caller made or may decide.
+pub(crate) async fn approvals() -> Result<Vec<ApprovalBody>> {
     get("/api/v1/approvals").await
 }
 
-/// Approves or rejects a request.
-pub(crate) async fn decide(id: &str, approve: bool, body: &Decide) -> Result<ApprovalBody, Failure> {
+pub(crate) async fn decide(id: &str, approve: bool, body: &ApprovalDecision) -> Result<ApprovalBody> {
     let verb = if approve { "approve" } else { "reject" };
     post(&format!("/api/v1/approvals/{}/{verb}", encode(id, false)), body).await
 }
 
 const LOGIN: &str = "/api/v1/login";
 
-/// What the console knows of layouts: what it looks for, and what was declared.
 #[derive(Clone, Debug, Default, PartialEq, serde::Deserialize)]
 pub(crate) struct Recipes {
-    /// What it looks for of itself.
-    pub(crate) known: Vec<KnownRecipe>,
-    /// What was declared, in the configuration or here.
+    pub(crate) known: Vec<BuiltInRecipe>,
     pub(crate) declared: Vec<Declaration>,
-    /// The names of those that were declared here.
+    /// Names of the declarations that were saved in the console, not in the configuration.
     pub(crate) kept: Vec<String>,
 }
 
-/// The recipes.
-pub(crate) async fn recipes() -> Result<Recipes, Failure> {
+pub(crate) async fn recipes() -> Result<Recipes> {
     get(RECIPES).await
 }
 
-/// What a declaration would recognise now. Nothing is changed by it.
-pub(crate) async fn try_recipe(cluster: &str, declaration: &Declaration) -> Result<Trial, Failure> {
-    post(&format!("{}/recipes/try", base(cluster)), declaration).await
+pub(crate) async fn try_recipe(cluster: &str, declaration: &Declaration) -> Result<RecipeTrial> {
+    post(&format!("{}/recipes/try", cluster_url(cluster)), declaration).await
 }
 
-/// Keeps a declaration, in the place of the one of this name if there is a name.
-pub(crate) async fn keep_recipe(declaration: &Declaration, instead_of: Option<&str>) -> Result<(), Failure> {
-    let body = written(declaration)?;
-    let kept = match instead_of {
-        None => answer("POST", RECIPES, Some(&body)).await,
-        Some(name) => answer("PUT", &recipe(name), Some(&body)).await,
+pub(crate) async fn save_recipe(declaration: &Declaration, instead_of: Option<&str>) -> Result<()> {
+    let body = to_json(declaration)?;
+    let result = match instead_of {
+        None => send("POST", RECIPES, Some(&body)).await,
+        Some(name) => send("PUT", &recipe_url(name), Some(&body)).await,
     };
-    kept.map(drop)
+    result.map(drop)
 }
 
-/// Forgets a declaration that was kept here.
-pub(crate) async fn remove_recipe(name: &str) -> Result<(), Failure> {
-    answer("DELETE", &recipe(name), None).await.map(drop)
+pub(crate) async fn remove_recipe(name: &str) -> Result<()> {
+    send("DELETE", &recipe_url(name), None).await.map(drop)
 }
 
-/// A page of the audit log: the newest line of each action that passes the filters, older than number `after`.
-pub(crate) async fn audit(filters: &str, after: Option<u64>, limit: u32) -> Result<AuditPage, Failure> {
+/// One entry for each action, newest first, older than number `after`.
+pub(crate) async fn audit(filters: &str, after: Option<u64>, limit: u32) -> Result<AuditPage> {
     let after = after.map(|after| format!("&after={after}")).unwrap_or_default();
     get(&format!("{AUDIT}?each=action&limit={limit}{after}{filters}")).await
 }
 
-/// One action of the audit log, whole.
-pub(crate) async fn audit_action(id: &str) -> Result<AuditAction, Failure> {
+pub(crate) async fn audit_action(id: &str) -> Result<AuditAction> {
     get(&format!("{AUDIT}/{}", encode(id, false))).await
 }
 
-/// Where the browser gets what passes the filters as a file.
-pub(crate) fn audit_export(format: &str, filters: &str) -> String {
+pub(crate) fn audit_export_url(format: &str, filters: &str) -> String {
     format!("{AUDIT}/export?format={format}{filters}")
 }
 
@@ -254,12 +308,12 @@ const AUDIT: &str = "/api/v1/audit";
 
 const RECIPES: &str = "/api/v1/recipes";
 
-fn recipe(name: &str) -> String {
+fn recipe_url(name: &str) -> String {
     format!("{RECIPES}/{}", encode(name, false))
 }
 
-/// A name that no other attempt has. `crypto.randomUUID` is missing on plain HTTP, this is not.
-pub(crate) fn fresh_key() -> String {
+/// `crypto.randomUUID` is missing on plain HTTP.
+pub(crate) fn new_idempotency_key() -> String {
     let mut bytes = [0_u8; 16];
     if let Ok(crypto) = leptos::prelude::window().crypto() {
         let _ = crypto.get_random_values_with_u8_array(&mut bytes);
@@ -267,54 +321,58 @@ pub(crate) fn fresh_key() -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn base(cluster: &str) -> String {
+fn cluster_url(cluster: &str) -> String {
     format!("/api/v1/clusters/{}", encode(cluster, false))
 }
 
-async fn get<T: DeserializeOwned>(url: &str) -> Result<T, Failure> {
-    read(&answer("GET", url, None).await?.1)
+async fn get<T: DeserializeOwned>(url: &str) -> Result<T> {
+    from_json(&send("GET", url, None).await?.1)
 }
 
-async fn post<B: Serialize, T: DeserializeOwned>(url: &str, body: &B) -> Result<T, Failure> {
-    read(&answer("POST", url, Some(&written(body)?)).await?.1)
+async fn post<B: Serialize, T: DeserializeOwned>(url: &str, body: &B) -> Result<T> {
+    from_json(&send("POST", url, Some(&to_json(body)?)).await?.1)
 }
 
-fn written<B: Serialize>(body: &B) -> Result<String, Failure> {
-    serde_json::to_string(body).map_err(|error| Failure::Unreachable(error.to_string()))
+fn to_json<B: Serialize>(body: &B) -> Result<String> {
+    serde_json::to_string(body).map_err(|error| ApiError::Unreachable(error.to_string()))
 }
 
-fn read<T: DeserializeOwned>(text: &str) -> Result<T, Failure> {
-    serde_json::from_str(text).map_err(|error| Failure::Unreachable(error.to_string()))
+fn from_json<T: DeserializeOwned>(text: &str) -> Result<T> {
+    serde_json::from_str(text).map_err(|error| ApiError::Unreachable(error.to_string()))
 }
 
-/// The status and the text of an answer that is no failure. Where nobody is signed in, the page leaves for the sign-in page.
-async fn answer(method: &str, url: &str, body: Option<&str>) -> Result<(u16, String), Failure> {
-    let (status, text) =
-        fetch(method, url, body).await.map_err(|error| Failure::Unreachable(describe(&error)))?;
+async fn send(method: &str, url: &str, body: Option<&str>) -> Result<(u16, String)> {
+    request(method, url, body, "application/json, application/problem+json").await
+}
+
+/// Returns the status and body of a successful response. Redirects to the sign-in page if the session has ended.
+async fn request(method: &str, url: &str, body: Option<&str>, accept: &str) -> Result<(u16, String)> {
+    let response = fetch(method, url, body, accept).await;
+    let (status, text) = response.map_err(|error| ApiError::Unreachable(js_error_message(&error)))?;
     if (200..300).contains(&status) {
         return Ok((status, text));
     }
     match serde_json::from_str::<Problem>(&text) {
         Ok(problem) => {
             if problem.code == RefusalCode::NotSignedIn {
-                who::leave();
+                redirect_to_sign_in();
             }
-            Err(Failure::Problem(Box::new(problem)))
+            Err(ApiError::Problem(Box::new(problem)))
         }
-        Err(_) => Err(match serde_json::from_str::<Detail>(&text) {
-            Ok(said) => Failure::Said(said.detail),
-            Err(_) => Failure::Unreachable(format!("HTTP {status}")),
+        Err(_) => Err(match serde_json::from_str::<ProblemDetail>(&text) {
+            Ok(problem) => ApiError::UnknownProblem(problem.detail),
+            Err(_) => ApiError::Unreachable(format!("HTTP {status}")),
         }),
     }
 }
 
-async fn fetch(method: &str, url: &str, body: Option<&str>) -> Result<(u16, String), JsValue> {
+async fn fetch(method: &str, url: &str, body: Option<&str>, accept: &str) -> Result<(u16, String), JsValue> {
     let options = web_sys::RequestInit::new();
     let headers = web_sys::Headers::new()?;
-    headers.set("accept", "application/json, application/problem+json")?;
+    headers.set("accept", accept)?;
     options.set_method(method);
     if method != "GET" {
-        headers.set(HEADER, "1")?;
+        headers.set(CSRF_HEADER, "1")?;
     }
     if let Some(body) = body {
         options.set_body(&JsValue::from_str(body));
@@ -322,13 +380,13 @@ async fn fetch(method: &str, url: &str, body: Option<&str>) -> Result<(u16, Stri
     }
     options.set_headers(&headers);
     let request = web_sys::Request::new_with_str_and_init(url, &options)?;
-    let answer = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;
-    let answer: web_sys::Response = answer.dyn_into()?;
-    let text = JsFuture::from(answer.text()?).await?;
-    Ok((answer.status(), text.as_string().unwrap_or_default()))
+    let response = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;
+    let response: web_sys::Response = response.dyn_into()?;
+    let text = JsFuture::from(response.text()?).await?;
+    Ok((response.status(), text.as_string().unwrap_or_default()))
 }
 
-fn describe(error: &JsValue) -> String {
+fn js_error_message(error: &JsValue) -> String {
     js_sys::Reflect::get(error, &JsValue::from_str("message"))
         .ok()
         .and_then(|message| message.as_string())

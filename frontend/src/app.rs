@@ -1,229 +1,201 @@
-//! The shell: what is around every screen, and which screen it is.
+//! The frame around every page, and the choice of the page.
+
+mod freeze;
+mod navigation;
+mod shortcuts;
+mod time_bar;
+mod top_bar;
+mod user_menu;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
-use crate::address::Address;
-use crate::bulk::Bulks;
-use crate::duration::Level;
-use crate::link::LinkState;
-use crate::live::{Cluster, Live};
-use crate::may::May;
-use crate::prefs::{self, Theme};
-use crate::review::Reviews;
-use crate::route::{Page, Place, sign_in};
-use crate::time::Clock;
-use crate::ui::bulk_sheet::bulk_sheet;
-use crate::ui::empty::{empty, notice, skeleton};
-use crate::ui::icon::{Icon, icon};
-use crate::ui::part::part;
-use crate::ui::plan_dialog::plan_sheet;
-use crate::ui::toast::{ToastList, Toasts};
-use crate::who::Who;
-use crate::{api, keys, pages, text};
+use crate::app::freeze::{FreezeBanner, freeze_dialog};
+use crate::app::navigation::Sidebar;
+use crate::app::time_bar::TimeBar;
+use crate::app::top_bar::TopBar;
+use crate::components::{
+    Icon, ToastList, bulk_dialog, dynamic, empty_state, error_state, frame_class, hatch_pattern, icon,
+    review_dialog, skeleton,
+};
+use crate::format::Level;
+use crate::router::{Page, Route, Router, SIGN_IN_PATH};
+use crate::state::{
+    BulkJobs, Clock, ClusterState, ConnectionState, CurrentUser, History, Permissions, Reviews, Stream,
+    Theme, Toasts, theme,
+};
+use crate::{api, pages, text};
 
-mod bar;
-pub(crate) mod environment;
-pub(crate) mod frozen;
-pub(crate) mod help;
-pub(crate) mod person;
-mod rail;
-pub(crate) mod sign_ins;
-
-/// Puts the site into the page.
 pub fn start() {
-    std::panic::set_hook(Box::new(|failure| failed(&failure.to_string())));
+    std::panic::set_hook(Box::new(|failure| show_fatal_error(&failure.to_string())));
     if let Some(shell) = document().get_element_by_id("shell") {
         shell.remove();
     }
-    // Between the sign-in page and the others the browser loads the page anew, so it is the one or the other for good.
-    if window().location().pathname().is_ok_and(|path| path == sign_in::PATH) {
+    // Navigating between the sign-in page and the others reloads the document.
+    if window().location().pathname().is_ok_and(|path| path == SIGN_IN_PATH) {
         leptos::mount::mount_to_body(pages::sign_in::SignIn);
     } else {
         leptos::mount::mount_to_body(App);
     }
 }
 
-/// A program that has failed draws no more, so what is on the screen would stay there as if it were true.
-fn failed(why: &str) {
-    web_sys::console::error_1(&why.into());
-    if document().query_selector(".page-failed").is_ok_and(|band| band.is_some()) {
+/// After a panic nothing is updated any more. Tell the user, because the page still looks alive.
+fn show_fatal_error(error: &str) {
+    web_sys::console::error_1(&error.into());
+    if document().query_selector(".page-failed").is_ok_and(|banner| banner.is_some()) {
         return;
     }
-    let (Ok(band), Some(body)) = (document().create_element("p"), document().body()) else { return };
-    band.set_class_name("page-failed");
-    let _ = band.set_attribute("role", "alert");
-    band.set_text_content(Some(text::PAGE_FAILED));
-    let _ = body.append_child(&band);
+    let (Ok(banner), Some(body)) = (document().create_element("p"), document().body()) else { return };
+    banner.set_class_name("page-failed");
+    let _ = banner.set_attribute("role", "alert");
+    banner.set_text_content(Some("This page has crashed and no longer updates. Reload it."));
+    let _ = body.append_child(&banner);
 }
 
 #[component]
 fn App() -> impl IntoView {
-    let address = Address::start();
-    let live = Live::new(Clock::start());
-    let theme = prefs::theme();
-    let help = RwSignal::new(false);
-    provide_context(address);
-    provide_context(live);
+    let router = Router::start();
+    let clock = Clock::start(Memo::new(move |_| router.route()?.moment()));
+    let stream = Stream::new(clock);
+    let theme = theme();
+    let shortcuts_open = RwSignal::new(false);
+    provide_context(router);
+    provide_context(stream);
     provide_context(theme);
-    let toasts = Toasts::new();
+    let toasts = Toasts::default();
     provide_context(toasts);
-    let bulks = Bulks::new(toasts);
-    provide_context(bulks);
-    let reviews = Reviews::new(live);
+    let history = History::follow(router, clock, toasts);
+    provide_context(history);
+    let bulk_jobs = BulkJobs::new(toasts);
+    provide_context(bulk_jobs);
+    let reviews = Reviews::new(stream);
     provide_context(reviews);
-    let who = Who::follow(live);
-    provide_context(who);
-    provide_context(May::new(who));
-    let switch = RwSignal::new(None);
-    let name = Memo::new(move |_| address.cluster());
-    let cluster = Cluster::follow(live, who, name.into());
+    let user = CurrentUser::follow(stream);
+    provide_context(user);
+    provide_context(Permissions::new(user));
+    let freeze_dialog_state = RwSignal::new(None);
+    let cluster_name = Memo::new(move |_| router.cluster());
+    let cluster = ClusterState::follow(stream, history, user, cluster_name.into());
     provide_context(cluster);
-    keys::listen(address, help, theme);
+    shortcuts::listen(router, history, shortcuts_open, theme);
 
-    let failure = RwSignal::new(None::<String>);
-    begin(address, live, failure);
-    titles(address);
-    tell_of_updates(live);
-    pick_up_bulks(live, bulks, name);
+    let error = RwSignal::new(None::<String>);
+    connect_or_redirect(router, stream, error);
+    update_document_title(router);
+    notify_version_change(stream);
+    resume_bulks(stream, bulk_jobs, cluster_name);
 
-    // What happens in one cluster is no business of another's screen: a change of the cluster draws all anew.
-    let screen = Memo::new(move |_| {
-        let place = address.place();
-        place.map(|place| (place.cluster, Screen::of(&place.page)))
+    // Redraw the whole page when the cluster changes.
+    let page = Memo::new(move |_| {
+        let route = router.route();
+        route.map(|route| (route.cluster, route.page.list_page()))
     });
-    let listed = list_when_refused(live);
-    let unknown = move || {
-        let name = name.get();
-        let known = live.server.with(|server| server.as_ref().map(|server| server.clusters.clone()));
-        let known = known.or_else(|| listed.get())?;
-        (!name.is_empty() && !known.contains(&name)).then(|| text::no_cluster(&name, &known))
+    let known_clusters = fetch_clusters_on_failure(stream);
+    let unknown_cluster = move || {
+        let cluster_name = cluster_name.get();
+        let known = stream.server.read().as_ref().map(|server| server.clusters.clone());
+        let known = known.or_else(|| known_clusters.get())?;
+        (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
+            format!("There is no cluster “{cluster_name}”. Available clusters: {}.", known.join(", "))
+        })
     };
-    let unknown = Memo::new(move |_| unknown());
-    let main = move || match (unknown.get(), screen.get()) {
-        (Some(why), _) => notice(text::NO_CLUSTER_TITLE, why),
-        (None, Some((_, screen))) => screen.draw(),
-        (None, None) => match failure.get() {
-            Some(why) => notice(text::NO_CLUSTERS_TITLE, why),
+    let unknown_cluster = Memo::new(move |_| unknown_cluster());
+    let content = move || match (unknown_cluster.get(), page.get()) {
+        (Some(message), _) => error_state("Cluster not found", message),
+        (None, Some((_, page))) => page_view(&page),
+        (None, None) => match error.get() {
+            Some(message) => error_state("Could not load the clusters", message),
             None if window().location().pathname().is_ok_and(|path| path == "/") => skeleton(8),
-            None => empty(Icon::Search, text::NO_PLACE_TITLE, text::NO_PLACE_BODY),
+            None => empty_state(Icon::SEARCH, "Page not found", "There is no page at this address."),
         },
     };
-    let frame = move || environment::frame(cluster);
-    let plan = move || reviews.open.get().map(|review| untrack(|| plan_sheet(review)));
-    let bulk = move || bulks.open.get().map(|shown| untrack(|| bulk_sheet(shown)));
+    let class = move || frame_class(cluster);
+    let freeze_view =
+        move || freeze_dialog_state.get().map(|on| untrack(|| freeze_dialog(on, freeze_dialog_state)));
+    let review_view = move || reviews.open.get().map(|review| untrack(|| review_dialog(review)));
+    let bulk_view = move || bulk_jobs.open.get().map(|dialog| untrack(|| bulk_dialog(dialog)));
     view! {
-        <a class="skip" href="#main">{text::SKIP}</a>
-        <div class=frame>
-            <rail::Rail/>
-            <bar::Bar help switch/>
-            <frozen::FrozenBand switch/>
-            <main class="main" id="main" tabindex="-1">{part(main)}</main>
+        <a class="skip" href="#main">"Skip to content"</a>
+        <div class=class>
+            <Sidebar/>
+            <TopBar shortcuts_open freeze_dialog_state/>
+            <TimeBar/>
+            <FreezeBanner freeze_dialog_state/>
+            <main class="main" id="main" tabindex="-1">{dynamic(content)}</main>
         </div>
-        <frozen::FreezeDialog switch/>
-        {part(plan)}
-        {part(bulk)}
-        {part(move || help.get().then(|| untrack(|| help::keys(help))))}
+        {dynamic(freeze_view)}
+        {dynamic(review_view)}
+        {dynamic(bulk_view)}
+        {dynamic(move || shortcuts_open.get().then(|| untrack(|| shortcuts::shortcuts_dialog(shortcuts_open))))}
         <ToastList/>
+        {hatch_pattern()}
     }
 }
 
-/// The screens that keep their parts while the place within them changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Screen {
-    Overview,
-    Locks,
-    Queues,
-    Waits,
-    Sessions,
-    Findings,
-    Recipes,
-    Tree,
-    Events,
-    Approvals,
-    Audit,
-}
-
-impl Screen {
-    fn of(page: &Page) -> Self {
-        match page {
-            Page::Overview => Self::Overview,
-            Page::Locks | Page::Lock(_) => Self::Locks,
-            Page::Queues | Page::Queue(_) => Self::Queues,
-            Page::Waits => Self::Waits,
-            Page::Sessions | Page::Session(_) => Self::Sessions,
-            Page::Findings => Self::Findings,
-            Page::Recipes => Self::Recipes,
-            Page::Tree(_) => Self::Tree,
-            Page::Events => Self::Events,
-            Page::Approvals => Self::Approvals,
-            Page::Audit(_) => Self::Audit,
-        }
-    }
-
-    fn draw(self) -> AnyView {
-        match self {
-            Self::Overview => pages::overview::Overview().into_any(),
-            Self::Locks => pages::locks::Locks().into_any(),
-            Self::Queues => pages::queues::Queues().into_any(),
-            Self::Waits => pages::waits::Waits().into_any(),
-            Self::Sessions => pages::sessions::Sessions().into_any(),
-            Self::Findings => pages::findings::Findings().into_any(),
-            Self::Recipes => pages::recipes::Recipes().into_any(),
-            Self::Tree => pages::tree::Tree().into_any(),
-            Self::Events => pages::events::Events().into_any(),
-            Self::Approvals => pages::approvals::Approvals().into_any(),
-            Self::Audit => pages::audit::Audit().into_any(),
-        }
+/// Objects that are shown beside a list have the same component as the list.
+fn page_view(page: &Page) -> AnyView {
+    match page {
+        Page::Overview => pages::overview::Overview().into_any(),
+        Page::Locks | Page::Lock(_) => pages::locks::Locks().into_any(),
+        Page::Queues | Page::Queue(_) => pages::queues::Queues().into_any(),
+        Page::Waits => pages::waits::Waits().into_any(),
+        Page::Sessions | Page::Session(_) => pages::sessions::Sessions().into_any(),
+        Page::Findings => pages::findings::Findings().into_any(),
+        Page::Incidents => pages::incidents::Incidents().into_any(),
+        Page::Recipes => pages::recipes::Recipes().into_any(),
+        Page::Tree(_) => pages::tree::Tree().into_any(),
+        Page::Search => pages::search::Search().into_any(),
+        Page::Events => pages::events::Events().into_any(),
+        Page::Approvals => pages::approvals::Approvals().into_any(),
+        Page::Audit(_) => pages::audit::Audit().into_any(),
     }
 }
 
-/// Connects to the cluster of the address; without one, goes to the first.
-fn begin(address: Address, live: Live, failure: RwSignal<Option<String>>) {
+fn connect_or_redirect(router: Router, stream: Stream, error_message: RwSignal<Option<String>>) {
     Effect::new(move || {
-        let cluster = address.cluster();
+        let cluster = router.cluster();
         if !cluster.is_empty() {
-            live.connect(&cluster);
+            stream.connect(&cluster);
         }
     });
-    if address.here().is_none() {
+    if router.route_untracked().is_none() {
         spawn_local(async move {
             match api::clusters().await {
                 Ok(names) => {
                     let at_start = window().location().pathname().is_ok_and(|path| path == "/");
                     if let Some(first) = names.first().filter(|_| at_start) {
-                        address.replace(Place::new(first, Page::Overview));
+                        router.replace(Route::new(first, Page::Overview));
                     }
                 }
-                Err(why) => failure.set(Some(why.sentence())),
+                Err(error) => error_message.set(Some(error.message())),
             }
         });
     }
 }
 
-/// The clusters, asked for when the stream does not open: that of a cluster which is unknown never does.
-fn list_when_refused(live: Live) -> RwSignal<Option<Vec<String>>> {
-    let listed = RwSignal::new(None);
+/// Fetches the clusters when the stream cannot be opened, because it never opens for an unknown cluster.
+fn fetch_clusters_on_failure(stream: Stream) -> RwSignal<Option<Vec<String>>> {
+    let clusters = RwSignal::new(None);
     Effect::new(move || {
-        if live.link.get() == LinkState::Lost && live.server.with_untracked(Option::is_none) {
+        if stream.connection.get() == ConnectionState::Lost && stream.server.with_untracked(Option::is_none) {
             spawn_local(async move {
                 if let Ok(names) = api::clusters().await {
-                    listed.set(Some(names));
+                    clusters.set(Some(names));
                 }
             });
         }
     });
-    listed
+    clusters
 }
 
-/// A server of another version came back: it may speak of what this program does not know.
-fn tell_of_updates(live: Live) {
+/// Asks the user to reload after the server was updated.
+fn notify_version_change(stream: Stream) {
     let toasts = expect_context::<Toasts>();
     Effect::new(move |first: Option<Option<String>>| {
-        let version = live.server.with(|server| server.as_ref().map(|server| server.version.clone()));
+        let version = stream.server.read().as_ref().map(|server| server.version.clone());
         match first.flatten() {
             Some(first) if version.as_ref().is_some_and(|version| *version != first) => {
-                toasts.say(Level::Warn, text::UPDATED.to_owned());
+                toasts.show_message(Level::Warn, text::UPDATED.to_owned());
                 version
             }
             first => first.or(version),
@@ -231,53 +203,40 @@ fn tell_of_updates(live: Live) {
     });
 }
 
-/// What goes on in the console when the stream opens is led to.
-fn pick_up_bulks(live: Live, bulks: Bulks, name: Memo<String>) {
+fn resume_bulks(stream: Stream, bulk_jobs: BulkJobs, cluster: Memo<String>) {
     Effect::new(move || {
-        let name = name.get();
-        if live.link.get() == LinkState::Open && !name.is_empty() {
-            bulks.pick_up(name);
+        let cluster = cluster.get();
+        if stream.connection.get() == ConnectionState::Open && !cluster.is_empty() {
+            bulk_jobs.resume(cluster);
         }
     });
 }
 
-/// The title of the browser's tab says the screen and the cluster.
-fn titles(address: Address) {
+fn update_document_title(router: Router) {
     Effect::new(move || {
-        let title = match address.place() {
-            Some(place) => {
-                let page = match &place.page {
-                    Page::Overview => text::OVERVIEW,
-                    Page::Locks => text::LOCKS,
-                    Page::Queues => text::QUEUES,
-                    Page::Waits => text::WAITS,
-                    Page::Sessions => text::SESSIONS,
-                    Page::Findings => text::FINDINGS,
-                    Page::Recipes => text::RECIPES,
-                    Page::Tree(None) => text::TREE,
-                    Page::Events => text::EVENTS,
-                    Page::Approvals => text::APPROVALS,
-                    Page::Audit(_) => text::AUDIT,
+        let title = match router.route() {
+            Some(route) => {
+                let page = match &route.page {
                     Page::Lock(path) | Page::Queue(path) | Page::Tree(Some(path)) | Page::Session(path) => {
                         path
                     }
+                    page => page.name(),
                 };
-                format!("{page} · {} · {}", place.cluster, text::PRODUCT)
+                format!("{page} · {} · Zooscope", route.cluster)
             }
-            None => text::PRODUCT.to_owned(),
+            None => "Zooscope".to_owned(),
         };
         document().set_title(&title);
     });
 }
 
-/// The next theme's button.
 #[component]
 fn ThemeButton() -> impl IntoView {
     let theme = expect_context::<RwSignal<Theme>>();
-    let which = move || match theme.get() {
-        Theme::System => icon(Icon::System),
-        Theme::Dark => icon(Icon::Dark),
-        Theme::Light => icon(Icon::Light),
+    let symbol = move || match theme.get() {
+        Theme::System => icon(Icon::SYSTEM),
+        Theme::Dark => icon(Icon::DARK),
+        Theme::Light => icon(Icon::LIGHT),
     };
     let label = move || text::theme(theme.get().name());
     view! {
@@ -289,7 +248,7 @@ fn ThemeButton() -> impl IntoView {
             aria-label=label
             on:click=move |_| theme.update(|theme| *theme = theme.next())
         >
-            {part(which)}
+            {dynamic(symbol)}
         </button>
     }
 }

@@ -1,293 +1,381 @@
-//! Every sentence that the site shows. Short, in the operator's terms; buttons say what they do.
+//! Long texts, and texts with variable parts. Short labels are where they are used.
+//!
+//! Labels are nouns, buttons are verbs, numbers have a unit.
 
-#![expect(missing_docs, reason = "each constant is its own documentation: the words that it shows")]
-
-mod audit;
-mod deeds;
-mod items;
-mod ladder;
-mod sentences;
+mod actions;
+mod history;
+mod users;
 mod waits;
-mod who;
 
-pub use audit::*;
-pub use deeds::*;
-pub use items::*;
-pub use ladder::*;
-pub use sentences::*;
-pub use waits::*;
-pub use who::*;
+use zooscope_protocol::action::{CreateMode, Step};
+use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::{Confidence, LockKind, LockMode, MemberState, QueueKind};
 
-pub const PRODUCT: &str = "Zooscope";
-pub const LOADING: &str = "Loading";
-pub const SKIP: &str = "Skip to the page";
+use crate::format::{format_duration, format_number};
 
-// The frame.
-pub const NAVIGATION: &str = "Screens";
-pub const OVERVIEW: &str = "Overview";
-pub const LOCKS: &str = "Locks";
-pub const QUEUES: &str = "Queues";
-pub const TREE: &str = "Tree";
-pub const EVENTS: &str = "Events";
-pub const CLUSTER: &str = "Cluster";
-pub const CONNECTION: &str = "Connection";
-pub const FIND: &str = "Find a lock, a queue, a session, a path…";
-pub const FIND_LABEL: &str = "Find";
-pub const KEYS_TITLE: &str = "Keyboard";
-pub const READ_ONLY_CHIP: &str = "read-only";
-pub const READ_ONLY_HINT: &str = "Read-only mode: actions are disabled.";
-pub const DISMISS: &str = "Dismiss";
-pub const CLOSE: &str = "Close";
-pub const BACK: &str = "Back to the list";
-pub const COPIED: &str = "Copied";
-pub const THE_PATH: &str = "the path";
-pub const THE_SESSION: &str = "the session id";
-pub const THE_LINK: &str = "a link to this page";
-pub const THE_COMMAND: &str = "the command";
-pub const THE_DATA: &str = "the data";
-pub const AS_JSON: &str = "as JSON";
-pub const FILTER_KEY: &str = "Press / to filter";
-pub const NOTHING_FOUND: &str = "Nothing found";
+pub use self::actions::*;
+pub use self::history::*;
+pub use self::users::*;
+pub use self::waits::*;
 
-pub const PAGE_FAILED: &str = "This page has failed and shows nothing new. Reload it.";
-pub const RELOAD: &str = "Reload this page";
+// Connection.
+pub const CONNECTING_BODY: &str =
+    "The console has no ZooKeeper session yet. This page updates when it is connected.";
 
-// The state of the connection.
-pub const REACHING_TITLE: &str = "Connecting to ZooKeeper";
-pub const REACHING_BODY: &str = "The console has no session yet. This screen fills as soon as it has one.";
-pub const SCANNING_TITLE: &str = "Reading the tree for the first time";
-pub const FAILED_TITLE: &str = "The console cannot work with this cluster";
-pub const REFUSED_TITLE: &str = "The console refused this view";
-pub const NO_CLUSTER_TITLE: &str = "There is no such cluster";
-pub const NO_CLUSTERS_TITLE: &str = "The console could not be asked for its clusters";
-pub const NO_PLACE_TITLE: &str = "There is no such screen";
-pub const NO_PLACE_BODY: &str = "The address is not one of this site.";
-pub const HINDRANCE_READ_ONLY: &str = "Read-only mode: actions are disabled.";
-
-pub const UPDATED: &str = "The console was updated. Reload this page to have its new site.";
-pub const LIVE: &str = "Live";
+pub const UPDATED: &str = "The console was updated. Reload this page to use the new version.";
 
 // Locks.
-pub const FILTER_LOCKS: &str = "path, holder or session";
-pub const FILTER_LOCKS_LABEL: &str = "Filter locks by path, holder or session";
-pub const SORT: &str = "Order";
-pub const SORT_BLOCKED: &str = "Blocking most";
-pub const SORT_HELD: &str = "Held longest";
-pub const SORT_WAITING: &str = "Waiting longest";
-pub const SORT_PATH: &str = "Path";
-pub const SORT_OLDEST: &str = "Oldest item";
-pub const SORT_DEPTH: &str = "Deepest";
-pub const NO_LOCKS_TITLE: &str = "No lock is held or awaited";
-pub const NO_LOCKS_BODY: &str = "Znodes laid out by kazoo, Curator and the ZooKeeper recipes are recognised anywhere in the tree. \
-     Another layout can be declared.";
-pub const CLEAR_FILTER: &str = "Clear the filter";
-pub const NO_MATCH_BODY: &str = "No row contains the filter's text.";
-pub const FREE: &str = "free";
-pub const NO_LOCK_TITLE: &str = "No lock here";
-pub const NO_LOCK_BODY: &str =
-    "Nobody holds or waits at this path, or it is not a lock. The page fills when somebody comes.";
-pub const RELEASE: &str = "Release…";
-pub const RELEASE_LOCK: &str = "Release lock…";
-pub const RELEASING: &str = "releasing…";
-pub const REQUEUEING: &str = "requeueing…";
-pub const LIKELY_HINDRANCE: &str = "Lock type uncertain. Declare it under Recipes to enable actions.";
-pub const SEVERAL_HOLDERS: &str = "Several hold this lock: open it and choose one.";
-pub const NO_LONGER_HOLDS: &str = "It does not hold this lock any more.";
-pub const NO_HOLDER: &str = "Nobody holds this lock.";
-pub const HOLDER: &str = "holder";
-pub const NEXT: &str = "next";
-pub const PENDING: &str = "pending";
-pub const MEMBER: &str = "member";
-pub const CHAIN: &str = "Holders and waiters, in their order";
-pub const NOBODY_HOLDS: &str = "Nobody holds it";
-pub const WAITS_VERB: &str = "waits";
-pub const NOBODY_WAITS: &str = "Nobody waits";
-pub const HELD_NOT_SEEN: &str = "The console did not see it acquired: it may hold for less long.";
-pub const RECENT: &str = "What happened here";
-pub const NOTHING_HAPPENED: &str = "Nothing since the console started.";
-pub const IN_TREE: &str = "Znodes in the tree";
-pub const HELD: &str = "Held";
-pub const WAITERS: &str = "Waiters";
-pub const LONGEST_WAIT: &str = "Longest wait";
-pub const NEXT_IN_LINE: &str = "Next in line";
-pub const RECIPE: &str = "Recipe";
-pub const HOLDER_COLUMN: &str = "Holder";
-pub const ACTION: &str = "Action";
-pub const PATH: &str = "Path";
-pub const SHOW_MORE: &str = "Show more";
+pub const NO_LOCKS_BODY: &str = "Locks of kazoo, Curator and the ZooKeeper recipes are detected automatically. You can declare other layouts.";
+pub const NO_LOCK_BODY: &str = "No client holds or waits for this lock, or the path is not a lock. This page updates when a client arrives.";
+pub const UNCERTAIN_LOCK: &str = "Type uncertain. Declare it under Recipes to enable actions.";
+pub const NOT_HOLDING: &str = "This client no longer holds the lock.";
+pub const HELD_NOT_SEEN: &str = "This long at most: the console did not see when the lock was acquired.";
 
 // Queues.
-pub const FILTER_QUEUES: &str = "path";
-pub const FILTER_QUEUES_LABEL: &str = "Filter queues by path";
-pub const NO_QUEUES_TITLE: &str = "No queue was recognised";
-pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are recognised when they have an item. \
-     An empty directory shows nothing of its recipe; declare it.";
-pub const NO_QUEUE_TITLE: &str = "No queue here";
-pub const NO_QUEUE_BODY: &str = "No queue is recognised at this path. The page fills when one is.";
-pub const NO_ITEMS_TITLE: &str = "The queue is empty";
-pub const NO_ITEMS_BODY: &str = "Consumers have taken every item.";
-pub const DEPTH: &str = "Depth";
-pub const TREND: &str = "Last 5 min";
-pub const OLDEST: &str = "Oldest";
-pub const IN_RATE: &str = "In/s";
-pub const OUT_RATE: &str = "Out/s";
-pub const IN_FLIGHT: &str = "In flight";
-pub const CONSUMERS: &str = "Consumers";
-pub const ITEM: &str = "Item";
-pub const AGE: &str = "Age";
-pub const SIZE: &str = "Size";
-pub const PRIORITY_WORD: &str = "priority";
-pub const DUE: &str = "due";
-pub const DUE_IN: &str = "due in";
-pub const PREVIEW: &str = "Data";
-pub const TAKEN_BY: &str = "Taken by";
-pub const TAKEN: &str = "taken";
-pub const ITEMS: &str = "Items in the order that consumers take them";
-pub const REQUEUE: &str = "Requeue…";
-pub const TAKEN_HINDRANCE: &str = "A consumer works on this item.";
-pub const PEEK: &str = "Viewing an item does not remove it.";
-pub const PEEK_TITLE: &str = "Item";
-pub const FIRST_BYTES: &str = "Only the beginning of the data is shown.";
-pub const ALL_BYTES: &str = "All data is shown.";
-pub const LOAD_ALL: &str = "Load all";
-pub const EMPTY_DATA: &str = "No data.";
+pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are detected once they contain an item. Declare a queue to see it while it is empty.";
 pub const ITEM_GONE: &str = "This item is no longer in the queue.";
+pub const ITEM_TAKEN: &str = "A consumer is processing this item.";
+pub const NO_QUEUE_BODY: &str = "No queue was detected at this path. This page updates when one is.";
 
-// The tree.
-pub const TREE_LABEL: &str = "Znodes";
-pub const NODE: &str = "Znode";
-pub const STAT: &str = "Stat";
-pub const DATA: &str = "Data";
-pub const ACL: &str = "Access";
-pub const FORMAT: &str = "Format";
-pub const NO_NODE_TITLE: &str = "There is no such znode";
+// Tree.
 pub const NO_NODE_BODY: &str = "It was deleted or never created. This page updates when it is created.";
-pub const CHOOSE_TITLE: &str = "No znode is chosen";
-pub const CHOOSE_BODY: &str = "Choose one in the tree. Arrow keys move, right opens, left closes.";
-pub const NOT_READABLE: &str = "The console may not read this znode: its data and its children are unknown.";
-pub const ACL_UNKNOWN: &str = "Not known.";
-pub const EPHEMERAL: &str = "ephemeral";
-pub const NO_AUTH: &str = "no read access";
-pub const TRUNCATED: &str = "Only the beginning is shown.";
-pub const WITHOUT_FRAMING: &str = "Shown without Curator's framing.";
-pub const WITH_FRAMING: &str = "Shown as stored, with Curator's framing.";
-pub const SHOW_FRAMING: &str = "Show as stored";
-pub const HIDE_FRAMING: &str = "Show the item only";
+pub const CHOOSE_BODY: &str = "Select a znode in the tree. Use the arrow keys to move, expand and collapse.";
+pub const SORTED_BY_NAME: &str = "More than 10\u{202f}000 children are sorted by name.";
+pub const NOT_READABLE: &str =
+    "The console is not allowed to read this znode. Its data and children are unknown.";
 
-// Events.
-pub const FILTER_EVENTS: &str = "path:/jobs/** type:deleted";
-pub const FILTER_EVENTS_LABEL: &str = "Filter events";
-pub const NO_EVENTS_TITLE: &str = "Nothing happened yet";
-pub const NO_EVENTS_BODY: &str = "Each change in the tree shows here within a second.";
-pub const NO_EVENTS_MATCH_BODY: &str = "No event of those that are kept passes the filter.";
-pub const PAUSE: &str = "Pause";
-pub const RESUME: &str = "Resume";
-pub const PAUSE_KEY: &str = "Space pauses and resumes";
-pub const WHEN: &str = "Time";
-pub const KIND: &str = "Kind";
-pub const NOTE: &str = "Note";
-pub const ALL_KINDS: &str = "All";
+// Editor.
+pub const MEMBER_NOT_EDITABLE: &str = "This znode belongs to a lock or queue, which have their own actions.";
+pub const TOO_LARGE_TO_EDIT: &str = "Data of more than 1 MB cannot be edited.";
+pub const EDITED_AS_BASE64: &str =
+    "A text field would change this data, so it is edited as base64. You can also load a file.";
+pub const DISCARD_UNSAVED: &str = "Discard your unsaved changes?";
+pub const DELETED_MEANWHILE: &str = "This znode was deleted while you were editing it.";
+pub const RECREATED_MEANWHILE: &str = "This znode was deleted and created again while you were editing it.";
+pub const COPY_UNSAVED: &str = "Copy your text to keep it.";
+pub const CONFLICT: &str = "You both changed the same lines. Choose a version of them.";
+pub const MERGED: &str = "Both changes are merged.";
 
-// Overview.
-pub const ALL_WELL: &str = "No problems found";
-pub const FINDINGS: &str = "Findings";
-pub const JUST_HAPPENED: &str = "Latest events";
-pub const NO_LOCKS_HELD: &str = "No lock is held.";
-pub const DEADLOCKS: &str = "Deadlocks";
-pub const HELD_BY: &str = "Held by";
-pub const HELD_FOR_COLUMN: &str = "Held for";
-pub const WAITING: &str = "Waiting";
-pub const QUEUE: &str = "Queue";
-pub const PROBLEM: &str = "Problem";
-pub const ITEMS_NOW: &str = "Items";
-pub const OLDEST_ITEM: &str = "Oldest item";
-pub const ALL_LOCKS: &str = "All locks";
-pub const ALL_QUEUES: &str = "All queues";
-pub const ALL_EVENTS: &str = "All events";
+/// `author` is unknown if the znode was not changed with this console.
+pub fn saved_meanwhile(author: Option<&str>, new: i32, edited: i32) -> String {
+    let saved = match author {
+        Some(author) => format!("{author} saved version {new}"),
+        None => format!("Version {new} was saved"),
+    };
+    format!("{saved} while you were editing version {edited}.")
+}
 
-// The review sheet.
-pub const EXECUTING: &str = "Working…";
-pub const HOLDS_NOW: &str = "Holds now";
-pub const HELD_BEFORE: &str = "Held before";
-pub const GETS_IT_NEXT: &str = "Gets it next";
-pub const HELD_FOR: &str = "held for";
-pub const WAITING_FOR: &str = "waiting for";
-pub const QUEUED: &str = "queued";
-pub const WAITING_WORD: &str = "waiting";
-pub const LONGEST: &str = "longest";
-pub const OLDEST_WORD: &str = "oldest";
-pub const ITEMS_WORD: &str = "items";
-pub const CREATED_WORD: &str = "created";
-pub const TECHNICAL: &str = "Technical details";
-pub const CHANGED_STATE: &str = "Changed since you opened it";
-pub const UNCHANGED_STATE: &str = "Unchanged since you opened it";
-pub const IDENTITY: &str = "Target";
-pub const FIELD: &str = "Field";
-pub const SEEN: &str = "When opened";
-pub const NOW: &str = "Now";
-pub const STEPS: &str = "Steps";
-pub const GUARDS: &str = "Final checks";
-pub const EFFECTS: &str = "Effects";
-pub const WARNINGS: &str = "Risks";
-pub const REASON: &str = "Reason, for the audit log";
-pub const REASON_HINT: &str = "What happened?";
-pub const TICKET_LABEL: &str = "Ticket (optional)";
-pub const CONFIRM_BEFORE: &str = "Type";
-pub const CONFIRM_AFTER: &str = "to confirm";
-pub const CANCEL: &str = "Cancel";
-pub const CHANGED_TITLE: &str = "This has changed since you opened it.";
-pub const CHANGED_BODY: &str = "Nothing was done. Review the new plan below, then accept it.";
+// Search.
+pub const SEARCH_LIMITS: &str = "All terms must match. The first 4 KiB of a znode's data are searched, and the rest on request. Compressed data is not searched.";
+pub const ALL_DATA_LIMITS: &str = "A search of all data pauses after 10\u{202f}000 large znodes or 256 MiB. Compressed data is not searched.";
+
+// Review dialog.
+pub const CHANGED_BODY: &str = "Nothing was changed. Review the new plan below, then accept it.";
 pub const GONE_BODY: &str = "The znode was deleted by someone else. This console did nothing.";
-pub const ACCEPT_PLAN: &str = "Accept new plan";
-pub const REVIEW_FIRST: &str = "Review the change first.";
-pub const LOOK_AGAIN: &str = "Review again";
-pub const REFUSED_PLAN_TITLE: &str = "This is not possible";
-pub const NEEDS_REASON: &str = "Enter a reason.";
-pub const OUTCOME_REFUSED: &str = "Refused. Nothing was changed.";
-pub const OUTCOME_UNKNOWN: &str = "Result unknown";
-pub const OUTCOME_UNKNOWN_BODY: &str = "The connection was lost during the action. It may have succeeded. It is safe to ask again: the action is never done twice.";
-pub const FORGOTTEN: &str = "The console has restarted in the meantime. The audit log will show the result.";
-pub const ASK_AGAIN: &str = "Ask again";
-pub const AUDIT_ID: &str = "Audit entry";
-pub const CREATED: &str = "New znode";
-pub const COPY_JSON: &str = "Copy as JSON";
-pub const NONE: &str = "none";
+pub const OUTCOME_UNKNOWN_BODY: &str = "The connection was lost during the action. It may have succeeded. It is safe to retry: the action never runs twice.";
+pub const CONSOLE_RESTARTED: &str =
+    "The console has restarted in the meantime. The audit log will show the result.";
 
-/// The keys and what they do.
-pub const KEYS: [(&str, &str); 20] = [
-    ("g o", "Overview"),
-    ("g l", "Locks"),
-    ("g q", "Queues"),
-    ("g w", "Waits"),
-    ("g s", "Sessions"),
-    ("g f", "Findings"),
-    ("g r", "Recipes"),
-    ("g t", "Tree"),
-    ("g e", "Events"),
-    ("g p", "Approvals"),
-    ("g a", "Audit"),
-    ("/", "Filter this screen"),
-    ("j  k", "Next and previous row"),
-    ("Enter", "Open the row"),
-    (".", "The row's action"),
-    ("x", "Mark the item; with Shift all from the last"),
-    ("Space", "Pause and resume the events"),
-    ("Esc", "Close what is open"),
-    ("t", "Change the colours"),
-    ("?", "This sheet"),
-];
+pub fn theme(now: &str) -> String {
+    format!("Theme: {now}. Click to change")
+}
 
-/// The eleven fields of a stat: the ZooKeeper name and what it says.
-pub const STAT_FIELDS: [(&str, &str); 11] = [
-    ("czxid", "Created by transaction"),
-    ("mzxid", "Data last written by transaction"),
-    ("pzxid", "Children last changed by transaction"),
-    ("ctime", "Created"),
-    ("mtime", "Data last written"),
-    ("version", "Writes of the data"),
-    ("cversion", "Changes of the children"),
-    ("aversion", "Changes of the access list"),
-    ("ephemeralOwner", "Owner session"),
-    ("dataLength", "Size of the data"),
-    ("numChildren", "Children"),
-];
+pub fn moment(here: &str, utc: &str) -> String {
+    format!("{here} here\n{utc} UTC")
+}
+
+pub fn skew(millis: i64) -> String {
+    let direction = if millis > 0 { "behind" } else { "ahead of" };
+    format!(
+        "This browser's clock is {} {direction} the console's. Ages use the console's clock.",
+        format_duration(millis.unsigned_abs())
+    )
+}
+
+pub fn lock_kind(kind: LockKind) -> &'static str {
+    match kind {
+        LockKind::Mutex => "mutex",
+        LockKind::ReadWrite => "read-write lock",
+        LockKind::Semaphore => "semaphore",
+        LockKind::Election => "election",
+        LockKind::Lease => "lease",
+        LockKind::Barrier => "barrier",
+        LockKind::Group => "group",
+    }
+}
+
+pub fn queue_kind(kind: QueueKind) -> &'static str {
+    match kind {
+        QueueKind::Fifo => "FIFO queue",
+        QueueKind::Priority => "priority queue",
+        QueueKind::Delay => "delay queue",
+        QueueKind::Id => "queue with IDs",
+        QueueKind::Locking => "locking queue",
+        QueueKind::DeadLetter => "dead letters",
+    }
+}
+
+/// A word and its explanation.
+pub fn confidence(confidence: Confidence) -> (&'static str, &'static str) {
+    match confidence {
+        Confidence::Declared => ("declared", "Declared in the configuration or under Recipes."),
+        Confidence::Certain => ("certain", "Only this recipe uses this layout."),
+        Confidence::Likely => ("likely", "Probably this recipe. Declare it under Recipes to enable actions."),
+    }
+}
+
+pub fn mode(mode: LockMode) -> Option<&'static str> {
+    match mode {
+        LockMode::Exclusive => None,
+        LockMode::Write => Some("write"),
+        LockMode::Read => Some("read"),
+        LockMode::Lease => Some("lease"),
+        LockMode::Candidate => Some("candidate"),
+    }
+}
+
+pub fn holding_word(kind: LockKind) -> &'static str {
+    match kind {
+        LockKind::Election => "leads",
+        LockKind::Group => "present for",
+        LockKind::Barrier => "arrived",
+        _ => "held",
+    }
+}
+
+pub fn holder_word(kind: Option<LockKind>) -> &'static str {
+    match kind {
+        Some(LockKind::Election) => "leader",
+        Some(LockKind::Group) => "member",
+        Some(LockKind::Barrier) => "arrived",
+        _ => "holder",
+    }
+}
+
+pub fn member_position(index: usize, state: MemberState) -> String {
+    match state {
+        MemberState::Pending => "pending".to_owned(),
+        MemberState::Present => "member".to_owned(),
+        _ if index == 0 => "1 next".to_owned(),
+        _ => (index + 1).to_string(),
+    }
+}
+
+pub fn holders(kind: LockKind, held: u32, capacity: Option<u32>) -> String {
+    match capacity {
+        Some(capacity) if kind == LockKind::Barrier => format!("{held} of {capacity} arrived"),
+        None if kind == LockKind::Barrier => format!("{held} arrived"),
+        _ if kind == LockKind::Group => many(u64::from(held), "member", "members"),
+        Some(capacity) if capacity > 1 => format!("{held} of {capacity} holders"),
+        _ if held > 1 => format!("{held} holders"),
+        _ => String::new(),
+    }
+}
+
+pub fn and_more(count: u32) -> String {
+    format!("+{count}")
+}
+
+/// `19 clients wait`
+pub fn clients_wait(count: u32) -> String {
+    many(u64::from(count), "client waits", "clients wait")
+}
+
+pub fn shown_of(shown: usize, total: u32) -> String {
+    format!(
+        "Showing the first {} of {}. Use the filter to find others.",
+        format_number(shown as u64),
+        format_number(u64::from(total))
+    )
+}
+
+pub fn trend(first: Option<u32>, last: Option<u32>) -> String {
+    match (first, last) {
+        (Some(first), Some(last)) => format!("from {first} to {last} items"),
+        _ => "no data yet".to_owned(),
+    }
+}
+
+pub fn search_progress(found: &SearchPage) -> String {
+    let matches = match found.items.len() {
+        0 => "No matches".to_owned(),
+        count => many(count as u64, "match", "matches"),
+    };
+    let part = (found.searched < found.total).then(|| format!("{} of ", format_number(found.searched)));
+    format!("{matches} in {}{}", part.unwrap_or_default(), many(found.total, "znode", "znodes"))
+}
+
+pub fn partly_searched(count: u64) -> String {
+    let znodes = many(count, "znode has", "znodes have");
+    format!("{znodes} more than 4 KiB of data. Only the beginning was searched.")
+}
+
+/// `truncated` counts the znodes that were not searched completely.
+pub fn search_all_data(truncated: u64) -> String {
+    match truncated {
+        0 => "Search all data".to_owned(),
+        count => format!("Search all data of {}", many(count, "large znode", "large znodes")),
+    }
+}
+
+pub fn unknown_terms(terms: &[String]) -> String {
+    format!(
+        "Not understood: {}. Use path:/… and type: with created, deleted, changed, status or action.",
+        terms.join(" ")
+    )
+}
+
+pub fn many(count: u64, one: &str, several: &str) -> String {
+    if count == 1 { format!("1 {one}") } else { format!("{} {several}", format_number(count)) }
+}
+
+pub fn needs_confirm(expected: &str, empty: bool) -> String {
+    if empty { format!("Type {expected} to confirm.") } else { format!("The text is not {expected} yet.") }
+}
+
+pub fn split_first_sentence(sentences: &str) -> Option<(&str, &str)> {
+    let (lead, rest) = sentences.split_once(". ")?;
+    // Ignore full stops in code.
+    (lead.matches('`').count() % 2 == 0).then(|| (&sentences[..=lead.len()], rest))
+}
+
+pub fn holds_now(names: &[String]) -> String {
+    match names {
+        [] => "The lock is free.".to_owned(),
+        [one] => format!("{one} now holds the lock."),
+        [one, two] => format!("{one} and {two} now hold the lock."),
+        [one, two, rest @ ..] => {
+            format!("{one}, {two} and {} now hold the lock.", many(rest.len() as u64, "other", "others"))
+        }
+    }
+}
+
+pub fn plan_size(steps: usize, checks: usize) -> String {
+    let steps = many(steps as u64, "step", "steps");
+    format!("{steps}, {}", many(checks as u64, "final check", "final checks"))
+}
+
+pub fn step(step: &Step) -> (&'static str, String) {
+    match step {
+        Step::Pin { path, czxid } => ("Pin", format!("{path} by rewriting its data (czxid {czxid})")),
+        Step::Touch { path, version } => {
+            ("Touch", format!("{path} by rewriting its data (version {version})"))
+        }
+        Step::Delete { path, version } => ("Delete", format!("{path} at version {version}")),
+        Step::RequestRelease { path, version } => {
+            ("Write", format!("{} to {path} at version {version}", Step::REVOKE_MESSAGE))
+        }
+        Step::TryLock { path } => {
+            ("Try", format!("{path}: create and delete it, which fails if a consumer holds it"))
+        }
+        Step::Rename { from, path } => ("Move", format!("{from} to {path}, with the same data and ACL")),
+        Step::Check { path, version } => ("Check", format!("{path} is at version {version}")),
+        Step::CreateDirectory { path, acl_of } => {
+            ("Create", format!("{path} if it is missing, with the ACL of {acl_of}"))
+        }
+        Step::CreateOrigin { path, of, .. } => {
+            ("Record", format!("the old path of {of}, your reason, name and the time in {path}"))
+        }
+        Step::Create { prefix, data, acl_of, mode } => {
+            let number = if *mode == CreateMode::Sequential { "…" } else { "" };
+            ("Create", format!("{prefix}{number} with {} bytes and the ACL of {acl_of}", data.0.len()))
+        }
+        Step::SetData { path, version, size, .. } => {
+            ("Write", format!("{size} bytes to {path} at version {version}"))
+        }
+        Step::SetAcl { path, acl_version, .. } => {
+            ("Replace", format!("the ACL of {path} at ACL version {acl_version}"))
+        }
+        Step::Recreate { path, size, .. } => {
+            ("Create", format!("{path} with its stored data ({size} bytes) and ACL"))
+        }
+        Step::Move { from, prefix } => ("Move", format!("{from} to {prefix}…, with the same data and ACL")),
+    }
+}
+
+pub fn permissions(bits: u32) -> String {
+    const WORDS: [(u32, &str); 5] =
+        [(1, "read"), (2, "write"), (4, "create"), (8, "delete"), (16, "administer")];
+    let given: Vec<&str> = WORDS.iter().filter(|(bit, _)| bits & bit != 0).map(|(_, word)| *word).collect();
+    match given.len() {
+        0 => "nothing".to_owned(),
+        5 => "everything".to_owned(),
+        _ => given.join(", "),
+    }
+}
+
+pub fn grantee(scheme: &str, id: &str) -> String {
+    match (scheme, id) {
+        ("world", "anyone") => "Anyone".to_owned(),
+        ("digest", id) => format!("User {}", id.split(':').next().unwrap_or(id)),
+        ("sasl", id) => format!("SASL user {id}"),
+        ("x509", id) => format!("Certificate {id}"),
+        ("ip", id) => format!("Address {id}"),
+        ("super", _) => "Super user".to_owned(),
+        (scheme, id) => format!("{scheme} {id}"),
+    }
+}
+
+// Earlier values.
+pub const INCOMPLETE_VALUE: &str = "Only the first 4,096 bytes of the earlier value are known.";
+pub const CHANGE_NOT_KEPT: &str = "The console no longer has the values before and after this change. It keeps them in limited memory, until it restarts or the znode is created again.";
+
+/// Between two values of a znode.
+pub fn missed_versions(before: i32, after: i32) -> Option<String> {
+    match after - before {
+        ..=1 => None,
+        2 => Some(format!("The console missed version {}.", before + 1)),
+        _ => Some(format!("The console missed versions {} to {}.", before + 1, after - 1)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn permissions_are_words() {
+        assert_eq!(permissions(31), "everything");
+        assert_eq!(permissions(1 | 4), "read, create");
+        assert_eq!(permissions(0), "nothing");
+    }
+
+    #[test]
+    fn digest_hash_is_not_shown() {
+        assert_eq!(grantee("digest", "ana:Zm9v="), "User ana");
+        assert_eq!(grantee("world", "anyone"), "Anyone");
+    }
+
+    #[test]
+    fn lead_ends_at_first_sentence() {
+        assert_eq!(split_first_sentence("No undo. Queue again."), Some(("No undo.", "Queue again.")));
+        assert_eq!(split_first_sentence("This cannot be undone."), None);
+        assert_eq!(split_first_sentence("`a. b` is there. More"), None);
+    }
+
+    #[test]
+    fn released_lock_names_its_holders() {
+        let names = |count: usize| ["ann", "bob", "cid", "dan"][..count].iter().map(|n| (*n).to_owned());
+        let text = |count| holds_now(&names(count).collect::<Vec<_>>());
+        assert_eq!(text(0), "The lock is free.");
+        assert_eq!(text(1), "ann now holds the lock.");
+        assert_eq!(text(2), "ann and bob now hold the lock.");
+        assert_eq!(text(4), "ann, bob and 2 others now hold the lock.");
+    }
+
+    #[test]
+    fn search_progress_names_the_searched_part() {
+        let progress =
+            |searched| search_progress(&SearchPage { searched, total: 9_000, ..SearchPage::default() });
+        assert_eq!(progress(20), "No matches in 20 of 9\u{202f}000 znodes");
+        assert_eq!(progress(9_000), "No matches in 9\u{202f}000 znodes");
+    }
+
+    #[test]
+    fn counts_agree_with_their_noun() {
+        assert_eq!(many(1, "child", "children"), "1 child");
+        assert_eq!(many(0, "child", "children"), "0 children");
+        assert_eq!(clients_wait(1), "1 client waits");
+        assert_eq!(clients_wait(3), "3 clients wait");
+    }
+}

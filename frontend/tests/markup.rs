@@ -1,10 +1,9 @@
-//! Nothing of the site makes markup out of text: what is in a znode was written by strangers.
+//! Data in ZooKeeper is untrusted. It must never become markup.
 
 use std::fs;
 use std::path::Path;
 
-/// The ways from a text to markup or to a program.
-const WAYS: [&str; 10] = [
+const FORBIDDEN: [&str; 10] = [
     "inner_html",
     "outer_html",
     "innerHTML",
@@ -17,27 +16,27 @@ const WAYS: [&str; 10] = [
     "DomParser",
 ];
 
-fn look(directory: &Path, found: &mut Vec<String>, files: &mut usize) {
-    for entry in fs::read_dir(directory).expect("a folder") {
-        let path = entry.expect("an entry").path();
+fn search(directory: &Path, found: &mut Vec<String>, files: &mut usize) {
+    for entry in fs::read_dir(directory).expect("readable folder") {
+        let path = entry.expect("readable entry").path();
         if path.is_dir() {
-            look(&path, found, files);
+            search(&path, found, files);
             continue;
         }
-        let text = fs::read_to_string(&path).expect("a text");
+        let text = fs::read_to_string(&path).expect("text file");
         *files += 1;
-        let ways = WAYS.iter().filter(|way| text.contains(**way));
-        found.extend(ways.map(|way| format!("{}: {way}", path.display())));
+        let names = FORBIDDEN.iter().filter(|name| text.contains(**name));
+        found.extend(names.map(|name| format!("{}: {name}", path.display())));
     }
 }
 
 #[test]
-fn no_text_becomes_markup() {
+fn text_never_becomes_markup() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let (mut found, mut files) = (Vec::new(), 0);
     for directory in ["src", "../assets/js"] {
-        look(&root.join(directory), &mut found, &mut files);
+        search(&root.join(directory), &mut found, &mut files);
     }
-    assert!(files > 80, "the site is read: {files} files");
+    assert!(files > 50, "found only {files} files");
     assert_eq!(found, Vec::<String>::new());
 }

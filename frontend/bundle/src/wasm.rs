@@ -1,4 +1,4 @@
-//! The site's program: cargo compiles it, and `wasm-bindgen` generates the script that connects it to the browser.
+//! Compiles the site and generates its JavaScript bindings.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,44 +11,22 @@ use crate::files;
 const PACKAGE: &str = "zooscope-frontend";
 const TARGET: &str = "wasm32-unknown-unknown";
 
-/// Where things are.
 #[derive(Debug)]
 pub(crate) struct Workspace {
-    /// The directory of the workspace's `Cargo.toml`.
     pub(crate) root: PathBuf,
-    /// Where cargo writes, as its configuration and environment say.
     pub(crate) target: PathBuf,
-}
-
-/// One file that a generated script asks for.
-#[derive(Debug)]
-pub(crate) struct Named {
-    /// The path that the script asks for it by, below the script's directory.
-    pub(crate) name: String,
-    /// Its content.
-    pub(crate) content: Vec<u8>,
-}
-
-/// What the binding generator made.
-#[derive(Debug)]
-pub(crate) struct Bindings {
-    /// Loads the program and gives it the browser's functions.
-    pub(crate) script: String,
-    pub(crate) wasm: Vec<u8>,
-    /// Files that the script imports, from dependencies.
-    pub(crate) snippets: Vec<Named>,
 }
 
 fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // Flags meant for the native build (coverage, sanitizers) would break the WebAssembly one.
+    // Flags for the native build (coverage, sanitizers) would break the WebAssembly build.
     command.env_remove("CARGO_ENCODED_RUSTFLAGS").env_remove("RUSTFLAGS");
     command
 }
 
-/// The flags of the program. Leptos draws each component through one erased type: the program is a quarter smaller and
-/// compiles in less time. The messages of panics name source files: not where they lie on this machine.
-fn flags(root: &Path) -> String {
+/// `erase_components` makes the program a quarter smaller. The remapped prefixes keep paths of this machine out of panic
+/// messages.
+fn rustflags(root: &Path) -> String {
     let mut flags = vec!["--cfg".to_owned(), "erase_components".to_owned()];
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| std::env::home_dir().map(|home| home.join(".cargo")));
@@ -58,8 +36,7 @@ fn flags(root: &Path) -> String {
     flags.join("\u{1f}")
 }
 
-/// Asks cargo where the workspace and its target directory are.
-pub(crate) fn workspace() -> Result<Workspace> {
+pub(crate) fn locate_workspace() -> Result<Workspace> {
     let output = cargo()
         .args(["metadata", "--no-deps", "--format-version", "1"])
         .output()
@@ -69,44 +46,32 @@ pub(crate) fn workspace() -> Result<Workspace> {
     }
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
     let directory = |key: &str| -> Result<PathBuf> {
-        let text = metadata[key].as_str().with_context(|| format!("cargo metadata gives no {key}"))?;
+        let text = metadata[key].as_str().with_context(|| format!("cargo metadata returned no {key}"))?;
         Ok(PathBuf::from(text))
     };
     Ok(Workspace { root: directory("workspace_root")?, target: directory("target_directory")? })
 }
 
-/// Compiles the site and says where the result is.
+/// Compiles the site and returns the path of the program.
 pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
     let (profile, directory) = if release { ("small", "small") } else { ("dev", "debug") };
     let status = cargo()
         .current_dir(&workspace.root)
-        .env("CARGO_ENCODED_RUSTFLAGS", flags(&workspace.root))
+        .env("CARGO_ENCODED_RUSTFLAGS", rustflags(&workspace.root))
         .args(["rustc", "--package", PACKAGE, "--bin", PACKAGE, "--target", TARGET, "--profile", profile])
         .status()
-        .context("cannot start cargo build")?;
+        .context("cannot start cargo rustc")?;
     if !status.success() {
         bail!("the site does not compile");
     }
     Ok(workspace.target.join(TARGET).join(directory).join(format!("{PACKAGE}.wasm")))
 }
 
-/// Generates the bindings of a compiled program. `scratch` is a folder for intermediate files.
-pub(crate) fn bindings(compiled: &Path, scratch: &Path) -> Result<Bindings> {
-    files::empty_directory(scratch)?;
+/// Writes `site.js`, `site_bg.wasm` and the scripts of dependencies (`snippets/`) to a directory.
+pub(crate) fn generate_bindings(program: &Path, directory: &Path) -> Result<()> {
+    files::recreate_directory(directory)?;
     let mut bindgen = Bindgen::new();
-    bindgen.input_path(compiled).out_name("site").typescript(false);
+    bindgen.input_path(program).out_name("site").typescript(false);
     bindgen.remove_name_section(true).remove_producers_section(true);
-    bindgen.web(true)?.generate(scratch).context("wasm-bindgen failed")?;
-
-    let mut snippets = Vec::new();
-    for path in files::below(&scratch.join("snippets"))? {
-        let name = path.strip_prefix(scratch)?.components();
-        let name = name.map(|part| part.as_os_str().to_string_lossy()).collect::<Vec<_>>().join("/");
-        snippets.push(Named { name, content: files::read(&path)? });
-    }
-    Ok(Bindings {
-        script: files::read_text(&scratch.join("site.js"))?,
-        wasm: files::read(&scratch.join("site_bg.wasm"))?,
-        snippets,
-    })
+    bindgen.web(true)?.generate(directory).context("wasm-bindgen failed")
 }

@@ -1,103 +1,378 @@
-//! What waits for another person: what was asked for, what is true now, and the decision.
+//! Requests for the approval of a second person.
+
+use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::api::{ApprovalBody, ApprovalState};
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::action::ExpectedZnode;
+use zooscope_protocol::api::{ApprovalBody, ApprovalDecision, ApprovalState};
+use zooscope_protocol::{Action, Node, View};
 
-use crate::address::Address;
-use crate::text;
-use crate::ui::each::each;
-use crate::ui::empty::{empty, notice, skeleton};
-use crate::ui::icon::Icon;
-use crate::ui::part::part;
-use crate::who::Who;
+use crate::components::{
+    Dynamic, Icon, change_count, countdown, dynamic, elapsed, empty_state, error_message, error_state,
+    identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc, path_text,
+    plan_details, prose, skeleton,
+};
+use crate::format::Level;
+use crate::router::{Page, Route, Router};
+use crate::state::{CurrentUser, Reviews, Toasts, use_view};
+use crate::{api, text};
 
-mod card;
-
-use self::card::Card;
-
-/// The parts of the page, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Part {
-    /// Others asked; whoever is signed in may decide.
-    Theirs,
-    /// Whoever is signed in asked.
-    Own,
-    /// Others asked, and it is decided.
+enum Group {
+    ToDecide,
+    Requested,
     Decided,
 }
 
-impl Part {
-    const ALL: [(Self, &'static str); 3] =
-        [(Self::Theirs, text::FOR_YOU), (Self::Own, text::YOURS), (Self::Decided, text::DECIDED)];
+impl Group {
+    const ALL: [(Self, &'static str); 3] = [
+        (Self::ToDecide, "Waiting for your decision"),
+        (Self::Requested, "Your requests"),
+        (Self::Decided, "Decided"),
+    ];
 
-    fn of(who: Who, request: &ApprovalBody) -> Self {
+    fn of(user: CurrentUser, request: &ApprovalBody) -> Self {
         match request.state {
-            _ if who.asked_for(request) => Self::Own,
-            ApprovalState::Waiting => Self::Theirs,
+            _ if user.is_own_request(request) => Self::Requested,
+            ApprovalState::Waiting => Self::ToDecide,
             ApprovalState::Approved | ApprovalState::Rejected => Self::Decided,
         }
     }
 }
 
-/// The page.
 #[component]
 pub(crate) fn Approvals() -> impl IntoView {
-    let who = expect_context::<Who>();
-    let address = expect_context::<Address>();
-    let requests = Memo::new(move |_| who.requests());
-    // A card keeps what is typed into it while others come and go, so each is drawn once and follows its request.
-    let ids = move |wanted: Part| {
+    let user = expect_context::<CurrentUser>();
+    let router = expect_context::<Router>();
+    let requests = Memo::new(move |_| user.approvals());
+    // Render each card only once, because it keeps what the user has typed.
+    let ids = move |group: Group| {
         Memo::new(move |_| match requests.get() {
             Some(Ok(requests)) => {
-                let of = |request: &&ApprovalBody| Part::of(who, request) == wanted;
-                requests.iter().filter(of).map(|request| request.id.clone()).collect::<Vec<_>>()
+                let is_in_group = |request: &&ApprovalBody| Group::of(user, request) == group;
+                requests.iter().filter(is_in_group).map(|request| request.id.clone()).collect::<Vec<_>>()
             }
             _ => Vec::new(),
         })
     };
-    let chosen = Memo::new(move |_| address.query("id"));
-    let card = move |id: String| {
-        let own = id.clone();
+    let selected_id = Memo::new(move |_| router.query("id"));
+    let request_card = move |id: String| {
+        let own_id = id.clone();
         let request = Memo::new(move |_| match requests.get() {
-            Some(Ok(requests)) => requests.into_iter().find(|request| request.id == own),
+            Some(Ok(requests)) => requests.into_iter().find(|request| request.id == own_id),
             _ => None,
         });
-        let is_chosen = Memo::new(move |_| chosen.with(|chosen| *chosen == id));
-        view! { <Card request chosen=is_chosen/> }
+        let is_selected = Memo::new(move |_| selected_id.with(|selected_id| *selected_id == id));
+        view! { <Card request chosen=is_selected/> }
     };
-    let list = move |(wanted, title): (Part, &'static str)| {
-        let ids = ids(wanted);
+    let list = move |(group, title): (Group, &'static str)| {
+        let ids = ids(group);
         view! {
             <section class="section" class:gone=move || ids.with(Vec::is_empty)>
                 <header class="section-head"><h2>{title}</h2></header>
-                {each(move || ids.get(), move |id, _| card(id))}
+                {keyed_rows(move || ids.get(), move |id, _| request_card(id))}
             </section>
         }
     };
-    let state = Memo::new(move |_| match requests.get() {
-        None => State::Loading,
-        Some(Err(failure)) => State::Failed(failure.sentence()),
-        Some(Ok(requests)) if requests.is_empty() => State::Empty,
-        Some(Ok(_)) => State::Some,
+    // Redraw the list only when its state changes, not for each request.
+    let is_empty = Memo::new(move |_| match requests.get()? {
+        Ok(requests) => Some(Ok(requests.is_empty())),
+        Err(error) => Some(Err(error.message())),
     });
-    let body = move || match state.get() {
-        State::Loading => skeleton(4),
-        State::Failed(why) => notice(text::APPROVALS_FAILED, why),
-        State::Empty => empty(Icon::Approve, text::NO_APPROVALS_TITLE, text::NO_APPROVALS_BODY),
-        State::Some => Part::ALL.map(list).into_any(),
+    let body = move || match is_empty.get() {
+        None => skeleton(4),
+        Some(Err(error)) => error_state("Could not load the requests", error),
+        Some(Ok(true)) => empty_state(Icon::APPROVE, "No pending approvals", text::NO_APPROVALS_BODY),
+        Some(Ok(false)) => Group::ALL.map(list).into_any(),
     };
     view! {
-        <section class="page scrolls" aria-label=text::APPROVALS data-testid="approvals-page">
-            <header class="page-head"><h1>{text::APPROVALS}</h1></header>
-            <div class="body">{part(body)}</div>
+        <section class="page scrolls" aria-label="Approvals" data-testid="approvals-page">
+            <header class="page-head"><h1>"Approvals"</h1></header>
+            <div class="body">{dynamic(body)}</div>
         </section>
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum State {
-    Loading,
-    Failed(String),
-    Empty,
-    Some,
+/// Combine changes that follow each other quickly.
+const REFRESH_DELAY: Duration = Duration::from_millis(250);
+const MAX_ZNODES: usize = 8;
+
+/// Empty if the request has expired.
+#[component]
+pub(crate) fn Card(
+    request: Memo<Option<ApprovalBody>>,
+    /// Whether the URL selects this request.
+    chosen: Memo<bool>,
+) -> impl IntoView {
+    // Only the state of a request changes.
+    let original = request.get_untracked();
+    let card = NodeRef::<leptos::html::Article>::new();
+    Effect::new(move || {
+        if let Some(card) = card.get()
+            && chosen.get()
+        {
+            card.scroll_into_view();
+        }
+    });
+    original.map(|original| {
+        let state = move || {
+            request.read().as_ref().map_or(ApprovalState::Waiting, |request| request.state)
+        };
+        let action = original.plan.action.name();
+        let subject = original.plan.subject.to_string();
+        let page = match &original.plan.action {
+            Action::Release(_) | Action::Revoke(_) | Action::Cure(_) => Page::Lock(subject.clone()),
+            Action::Evict(owner) => Page::Session(owner.session.to_string()),
+            Action::Restore(_) => Page::Tree(Some(subject.clone())),
+            _ => Page::Queue(subject.clone()),
+        };
+        let href = Route::new(&original.cluster, page).href();
+        let (requested_at, expires) = (original.requested_at, original.expires);
+        let path = path_text(&subject);
+        view! {
+            <article
+                class="request"
+                class:chosen=chosen
+                node_ref=card
+                data-testid="approval"
+                data-id=original.id.clone()
+                data-state=move || text::approval_state(state())
+                aria-label=format!("{}: {subject}", text::request_title(action))
+            >
+                <header class="request-head">
+                    <h3>{text::request_title(action)}</h3>
+                    <a class="mono link" href=href>{path}</a>
+                    <span class="chip">{original.cluster.clone()}</span>
+                    <span class="spacer"></span>
+                    {dynamic(move || state_chip(state()))}
+                </header>
+                <dl class="facts">
+                    <dt>"Requested by"</dt>
+                    <dd>
+                        <span class="strong">{original.requested_by.clone()}</span> " "
+                        <span class="soft" title=local_and_utc(requested_at)>{elapsed(move || Some(requested_at))} " ago"</span>
+                        <span class="soft request-end">"expires in " {countdown(expires)}</span>
+                    </dd>
+                    <dt>"Reason"</dt>
+                    <dd>{original.reason.clone()}</dd>
+                    {original.ticket.clone().map(|ticket| view! { <dt>"Ticket"</dt><dd class="mono">{ticket}</dd> })}
+                </dl>
+                {current_state(&original, request)}
+                <div class="request-plan">{plan_details(&original.plan)}</div>
+                {dynamic(move || request.read().as_ref().and_then(decision_text))}
+                {actions(&original, request)}
+            </article>
+        }
+    })
+}
+
+fn state_chip(state: ApprovalState) -> impl IntoView {
+    let level = match state {
+        ApprovalState::Waiting => Level::Watch,
+        ApprovalState::Approved => Level::Ok,
+        ApprovalState::Rejected => Level::Warn,
+    };
+    view! { <span class=format!("request-chip {}", level_class(level))>{level_mark(level)} {text::approval_state(state)}</span> }
+}
+
+fn decision_text(request: &ApprovalBody) -> Option<impl IntoView + use<>> {
+    text::decision(request)
+        .map(|text| view! { <p class="request-decision" data-testid="approval-decision">{prose(&text)}</p> })
+}
+
+/// Compares each znode with its state at the time of the request.
+fn current_state(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> impl IntoView + use<> {
+    let user = expect_context::<CurrentUser>();
+    let refresh_scheduled = StoredValue::new(false);
+    let refresh = move || {
+        // Combine changes that follow each other quickly.
+        if refresh_scheduled.try_update_value(|refresh_scheduled| std::mem::replace(refresh_scheduled, true))
+            != Some(false)
+        {
+            return;
+        }
+        let refresh_now = move || {
+            if refresh_scheduled.try_set_value(false).is_none() {
+                spawn_local(user.refresh_approvals());
+            }
+        };
+        set_timeout(refresh_now, REFRESH_DELAY);
+    };
+    let znodes = &original.plan.identities;
+    let tables = znodes
+        .iter()
+        .take(MAX_ZNODES)
+        .map(|identity| znode_comparison(&original.cluster, identity, refresh))
+        .collect_view();
+    // The server checks the others.
+    let rest = u32::try_from(znodes.len().saturating_sub(MAX_ZNODES)).unwrap_or(u32::MAX);
+    let rest = (rest > 0).then(|| view! { <p class="quiet">{text::and_more(rest)}</p> });
+    let changed = Memo::new(move |_| request.read().as_ref().is_some_and(|r| r.changed));
+    let summary = move || {
+        let (level, text) = if changed.get() {
+            (Level::Warn, text::CHANGED_SINCE_REQUEST)
+        } else {
+            (Level::Ok, "Unchanged since the request")
+        };
+        view! {
+            <p class=format!("request-now {}", level_class(level)) data-testid="approval-now" data-changed=changed.get().to_string()>
+                {level_mark(level)} <span>{text}</span>
+            </p>
+        }
+    };
+    view! { <section class="request-znodes" aria-live="polite">{tables} {rest} {dynamic(summary)}</section> }
+}
+
+fn znode_comparison(
+    cluster: &str,
+    original: &ExpectedZnode,
+    on_change: impl Fn() + Copy + 'static,
+) -> Dynamic {
+    let (cluster, path) = (cluster.to_owned(), original.path.clone());
+    let view = use_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
+    let stat = Memo::new(move |_| {
+        view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| (node.stat, node.path.clone())))
+    });
+    let changes = change_count(move || stat.with(|_| ()));
+    Effect::new(move || {
+        // The first change is the initial content.
+        if changes.get() > 1 {
+            on_change();
+        }
+    });
+    let before = original.clone();
+    let table = move || {
+        let now = stat.get().flatten().map(|(stat, path)| ExpectedZnode {
+            path,
+            czxid: stat.czxid,
+            version: stat.version,
+            session: stat.owner(),
+            created: stat.ctime,
+            // The version identifies the data.
+            identity: None,
+        });
+        let gone = stat.get() == Some(None);
+        let seen = ExpectedZnode { identity: None, ..before.clone() };
+        view! {
+            {identity_table(&seen, now.as_ref(), "When requested")}
+            {gone.then(|| view! { <p class="request-now warn">{level_mark(Level::Warn)} <span>"This znode was deleted."</span></p> })}
+        }
+    };
+    dynamic(table)
+}
+
+fn actions(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    let reviews = expect_context::<Reviews>();
+    if !user.is_own_request(original) {
+        let is_waiting =
+            Memo::new(move |_| request.read().as_ref().is_some_and(|r| r.state == ApprovalState::Waiting));
+        let original = original.clone();
+        return dynamic(move || is_waiting.get().then(|| decision_form(&original, request))).into_any();
+    }
+    let label = move || {
+        let approved = request.read().as_ref().is_some_and(|r| r.state == ApprovalState::Approved);
+        if approved { "Review and execute…" } else { "Review…" }
+    };
+    let resumed = original.clone();
+    view! {
+        <div class="sheet-actions">
+            <button type="button" class="button" data-testid="approval-open" on:click=move |_| reviews.resume(&resumed)>
+                {dynamic(label)}
+            </button>
+            <span class="action" title="You cannot approve your own request.">
+                <button type="button" class="button" disabled=true aria-description="You cannot approve your own request." data-testid="approval-approve">
+                    "Approve"
+                </button>
+            </span>
+            <span class="soft">"You cannot approve your own request."</span>
+        </div>
+    }
+    .into_any()
+}
+
+fn decision_form(target: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> impl IntoView + use<> {
+    let user = expect_context::<CurrentUser>();
+    let toasts = expect_context::<Toasts>();
+    let reason = RwSignal::new(String::new());
+    let working = RwSignal::new(false);
+    let message = RwSignal::new(None::<String>);
+    let target = StoredValue::new((target.id.clone(), target.plan.digest.clone()));
+    let not_approver = move || {
+        let approver = user.with(|session| session.approver).unwrap_or(false);
+        (!approver).then_some("Only administrators and approvers can decide.")
+    };
+    let approve_disabled_reason = move || {
+        let changed = request.read().as_ref().is_some_and(|r| r.changed);
+        not_approver().or(changed.then_some(text::CHANGED_SINCE_REQUEST))
+    };
+    let reject_disabled_reason = move || {
+        not_approver().or(is_reason_missing(reason).then_some("Enter a reason to reject the request."))
+    };
+    let send = move |approve: bool| {
+        if working.get_untracked() {
+            return;
+        }
+        working.set(true);
+        let (id, digest) = target.get_value();
+        let body = ApprovalDecision { digest, reason: reason.get_untracked().trim().to_owned() };
+        spawn_local(async move {
+            match api::decide(&id, approve, &body).await {
+                Ok(decided) => {
+                    toasts.show_message(Level::Ok, text::decided_toast(&decided));
+                    user.update_approval(decided);
+                }
+                Err(error) => {
+                    let _ = message.try_set(Some(error.message()));
+                    user.refresh_approvals().await;
+                }
+            }
+            let _ = working.try_set(false);
+        });
+    };
+    let problem = move || message.get().map(|message| error_message(&message));
+    let button = move |approve: bool, disabled_reason: Signal<Option<&'static str>>| {
+        let (class, testid, label) = match approve {
+            true => ("button solid", "approval-approve", "Approve"),
+            false => ("button", "approval-reject", "Reject"),
+        };
+        view! {
+            <span class="action" title=disabled_reason>
+                <button
+                    type="button"
+                    class=class
+                    data-testid=testid
+                    prop:disabled=move || disabled_reason.get().is_some() || working.get()
+                    aria-description=disabled_reason
+                    on:click=move |_| send(approve)
+                >
+                    {label}
+                </button>
+            </span>
+        }
+    };
+    view! {
+        <form
+            class="sheet-form request-form"
+            on:submit=move |event: web_sys::SubmitEvent| event.prevent_default()
+        >
+            <label>
+                <span>"Reason, for the requester and the audit log"</span>
+                <textarea
+                    rows="2"
+                    maxlength="500"
+                    placeholder="Required to reject"
+                    data-testid="approval-why"
+                    bind:value=reason
+                ></textarea>
+            </label>
+            <div role="alert">{dynamic(problem)}</div>
+            <div class="sheet-actions">
+                {button(true, Signal::derive(approve_disabled_reason))}
+                {button(false, Signal::derive(reject_disabled_reason))}
+                <span class="soft" aria-live="polite">{dynamic(approve_disabled_reason)}</span>
+            </div>
+        </form>
+    }
 }

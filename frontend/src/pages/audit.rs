@@ -1,97 +1,98 @@
-//! What was done with the console, the newest first: who, what, why, and what came of it.
+//! The audit log, newest first.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::api::{AuditEntry, AuditPage};
 
-use super::beside;
-use crate::address::Address;
-use crate::api::{self, Failure};
-use crate::bytes::visible_text;
-use crate::duration::{self, Level};
-use crate::live::Live;
-use crate::route::{Page, encode};
-use crate::text;
-use crate::time::zone;
-use crate::ui::badge;
-use crate::ui::duration::absolute;
-use crate::ui::empty::{empty, notice, skeleton};
-use crate::ui::field::{FilterField, segments};
-use crate::ui::icon::{Icon, icon};
-use crate::ui::part::part;
-use crate::ui::path::path_text;
-use crate::ui::virtual_rows::{ListHandle, ListKind, cut, virtual_rows};
+use crate::api::ApiError;
+use crate::components::{
+    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, error_state, icon, level_class,
+    level_mark, local_and_utc, path_text, segmented_control, skeleton, slice_rows, virtual_rows,
+};
+use crate::format::{Level, escape_invisible, format_timestamp};
+use crate::pages::audit_entry::audit_entry_page;
+use crate::pages::list::{Column, cells, column_titles, row_attributes};
+use crate::router::{Page, Router, encode};
+use crate::state::{Stream, utc_offset_minutes};
+use crate::{api, text};
 
-/// How many rows are asked for at once.
-const ROWS: u32 = 200;
-/// How often the newest are asked for.
-const EVERY: Duration = Duration::from_secs(4);
-/// The keys of the address that are filters of the API of the same name.
+const PAGE_SIZE: u32 = 200;
+const REFRESH_INTERVAL: Duration = Duration::from_secs(4);
+/// Query parameters that are passed to the API unchanged.
 const FILTERS: [&str; 5] = ["q", "who", "kind", "outcome", "path"];
 
-/// What was read so far.
+const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
+    Column::new("c-when mono quiet", "Time", |entry| {
+        // Without milliseconds; the tooltip has them.
+        let time = format_timestamp(entry.at.0, utc_offset_minutes(entry.at));
+        let time = time.split('.').next().unwrap_or_default().to_owned();
+        view! { <span title=local_and_utc(entry.at)>{time}</span> }.into_any()
+    }),
+    Column::new("c-who fill", "User", |entry| {
+        let role = entry.role.map(|role| role.to_string());
+        view! { <span title=role>{escape_invisible(&entry.who)}</span> }.into_any()
+    }),
+    // Hidden if there is only one.
+    Column::new("c-cluster soft", "Cluster", |entry| entry.cluster.clone().into_any()),
+    Column::new("c-kind", "Action", |entry| {
+        view! { <span class="kind">{text::audit_kind(&entry.kind)}</span> }.into_any()
+    }),
+    Column::new("c-path mono", "Path", |entry| entry.path.as_deref().map(path_text).into_any()),
+    Column::new("c-why soft fill", "Reason", |entry| {
+        let ticket = entry.ticket.as_deref().map(|ticket| {
+            view! { <span class="ticket mono">{escape_invisible(ticket)}</span> " " }
+        });
+        let reason = entry.reason.as_ref().or(entry.detail.as_ref()).and_then(|reason| reason.lines().next());
+        let reason = escape_invisible(reason.unwrap_or_default());
+        view! { <span class="cut" title=reason.clone()>{ticket} {reason.clone()}</span> }.into_any()
+    }),
+    Column::new("c-outcome", "Result", |entry| outcome_badge(&entry).into_any()),
+];
+
 #[derive(Clone, Debug, Default)]
-struct Log {
-    /// The newest first.
+struct AuditLog {
     entries: Vec<AuditEntry>,
-    /// The filters that they pass.
+    /// The query that returned these entries.
     filters: String,
-    /// After which older ones come.
+    /// Number from which older entries are loaded.
     next: Option<u64>,
-    /// Whether an answer came.
     ready: bool,
-    /// Whether older ones are being asked for.
-    growing: bool,
-    failure: Option<String>,
+    loading_older: bool,
+    error: Option<String>,
 }
 
-/// What there is to show.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum State {
-    Waiting,
-    Failed(String),
-    /// Nothing was ever done.
-    Nothing,
-    /// Nothing passes the filters.
-    NoMatch,
-    Rows,
-}
-
-/// What an answer is to what was read before.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Part {
-    /// All that there is to show.
-    Whole,
-    /// The newest.
+enum PageKind {
+    Initial,
     Newest,
-    /// What is older than the oldest that was read.
     Older,
 }
 
-impl Log {
-    fn take(&mut self, part: Part, answer: Result<AuditPage, Failure>) {
-        self.growing &= part != Part::Older;
-        let page = match answer {
+impl AuditLog {
+    fn merge_page(&mut self, kind: PageKind, response: Result<AuditPage, ApiError>) {
+        self.loading_older &= kind != PageKind::Older;
+        let page = match response {
             Ok(page) => page,
-            Err(failure) => {
-                self.failure = Some(failure.sentence());
+            Err(error) => {
+                self.error = Some(error.message());
                 return;
             }
         };
-        (self.ready, self.failure) = (true, None);
-        match (part, page.next) {
-            (Part::Older, next) => {
+        (self.ready, self.error) = (true, None);
+        match (kind, page.next) {
+            (PageKind::Older, next) => {
                 self.entries.extend(page.items);
                 self.next = next;
             }
-            (Part::Newest, Some(next)) => {
+            (PageKind::Newest, Some(next)) => {
                 let older = std::mem::take(&mut self.entries).into_iter().filter(|entry| {
                     entry.seq < next && !page.items.iter().any(|newer| newer.audit_id == entry.audit_id)
                 });
                 let older: Vec<_> = older.collect();
-                // Where nothing is left of what was read, the next older page follows the newest.
+                // No known entries are left. Continue with the next older page.
                 self.next = if older.is_empty() { Some(next) } else { self.next };
                 self.entries = page.items.into_iter().chain(older).collect();
             }
@@ -105,135 +106,127 @@ impl Log {
     }
 }
 
-/// The list, with one action beside it when one is chosen.
 #[component]
 pub(crate) fn Audit() -> impl IntoView {
-    let address = expect_context::<Address>();
-    let chosen = Memo::new(move |_| match address.place()?.page {
+    let router = expect_context::<Router>();
+    let selected = Memo::new(move |_| match router.route()?.page {
         Page::Audit(id) => id,
         _ => None,
     });
-    let close = move || {
-        if let Some(place) = beside(address, Page::Audit(None)) {
-            address.go(place);
-        }
-    };
-    let back = move || beside(address, Page::Audit(None)).map(|place| place.href());
     view! {
-        <div class="split" class:open=move || chosen.get().is_some()>
-            <List chosen/>
-            {part(move || chosen.get().map(|id| super::entry::entry_page(id, back, close)))}
+        <div class="split" class:open=move || selected.get().is_some()>
+            <List selected/>
+            {dynamic(move || selected.get().map(audit_entry_page))}
         </div>
     }
 }
 
 #[component]
-fn List(chosen: Memo<Option<String>>) -> impl IntoView {
-    let address = expect_context::<Address>();
-    let filters = Memo::new(move |_| filters(address));
-    let log = RwSignal::new(Log::default());
-    let load = move |part: Part| {
-        let wanted = filters.get_untracked();
-        let after = (part == Part::Older).then(|| log.with_untracked(|log| log.next)).flatten();
+fn List(selected: Memo<Option<String>>) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let filters = Memo::new(move |_| query_filters(router));
+    let log = RwSignal::new(AuditLog::default());
+    let load = move |kind: PageKind| {
+        let filter = filters.get_untracked();
+        let after = (kind == PageKind::Older).then(|| log.read_untracked().next).flatten();
         spawn_local(async move {
-            let answer = api::audit(&wanted, after, ROWS).await;
-            // What was asked for with other filters, or by a page that is gone, is nothing to show.
-            if filters.try_get_untracked().as_ref() == Some(&wanted) {
+            let response = api::audit(&filter, after, PAGE_SIZE).await;
+            // Ignore responses for other filters.
+            if filters.try_get_untracked().as_ref() == Some(&filter) {
                 let _ = log.try_update(|log| {
-                    log.take(part, answer);
-                    log.filters = wanted;
+                    log.merge_page(kind, response);
+                    log.filters = filter;
                 });
             }
         });
     };
     Effect::new(move || {
         filters.track();
-        load(Part::Whole);
+        load(PageKind::Initial);
     });
-    let look = move || {
+    let refresh = move || {
         if !document().hidden() {
-            load(if log.with_untracked(|log| log.ready) { Part::Newest } else { Part::Whole });
+            load(if log.read_untracked().ready { PageKind::Newest } else { PageKind::Initial });
         }
     };
-    if let Ok(timer) = set_interval_with_handle(look, EVERY) {
+    if let Ok(timer) = set_interval_with_handle(refresh, REFRESH_INTERVAL) {
         on_cleanup(move || timer.clear());
     }
 
-    let keys =
-        Memo::new(move |_| log.with(|log| log.entries.iter().map(|entry| entry.seq).collect::<Vec<_>>()));
+    let keys = Memo::new(move |_| log.read().entries.iter().map(|entry| entry.seq).collect::<Vec<_>>());
     let handle = ListHandle::new();
-    let ordered = handle.hold(keys, move || log.with(|log| log.filters.clone()));
-    let count = Memo::new(move |_| ordered.with(|order| order.keys.len()));
+    let ordered = handle.stable_order(keys, move || log.read().filters.clone());
+    let count = Memo::new(move |_| ordered.read().keys.len());
     Effect::new(move || {
         let near_end = handle.range.get().end + 50 > count.get();
-        let more = log.with(|log| log.next.is_some() && !log.growing && log.failure.is_none());
+        let more = log.with(|log| log.next.is_some() && !log.loading_older && log.error.is_none());
         if near_end && more {
-            log.update(|log| log.growing = true);
-            load(Part::Older);
+            log.update(|log| log.loading_older = true);
+            load(PageKind::Older);
         }
     });
 
-    let kind = ListKind { role: "grid", class: "t-audit", label: text::AUDIT, one_line: false };
-    let several = several_clusters();
-    let row = move |seq: u64, place: Signal<usize>| row(log, seq, place, chosen, several);
-    // The list is drawn anew only where it turns into something else.
+    let has_several_clusters = has_several_clusters();
+    let class = if has_several_clusters { "t-audit several" } else { "t-audit" };
+    let kind = ListKind { role: "grid", class, label: "Audit", one_line: false };
+    let row = move |seq: u64, index: Signal<usize>| row(log, seq, index, selected);
+    // Redraw the list only when this changes, not for each entry.
     let state = Memo::new(move |_| {
-        let unfiltered = filters.with(String::is_empty);
-        log.with(|log| match (log.entries.is_empty(), &log.failure) {
-            (false, _) => State::Rows,
-            (true, Some(why)) => State::Failed(why.clone()),
-            (true, None) if !log.ready => State::Waiting,
-            (true, None) if unfiltered => State::Nothing,
-            (true, None) => State::NoMatch,
+        log.with(|log| {
+            let is_empty = log.entries.is_empty();
+            (is_empty, log.ready, log.error.clone().filter(|_| is_empty))
         })
     });
     let list = move || match state.get() {
-        State::Failed(why) => notice(text::AUDIT_FAILED_TITLE, why),
-        State::Waiting => skeleton(12),
-        State::Nothing => empty(Icon::Audit, text::NO_AUDIT_TITLE, text::NO_AUDIT_BODY),
-        State::NoMatch => empty(Icon::Search, text::NOTHING_FOUND, text::NO_AUDIT_MATCH_BODY),
-        State::Rows => {
-            let slice = move |range| ordered.with(|order| cut(&order.keys, range));
-            virtual_rows(handle, kind, head(several), count, slice, row).into_any()
+        (false, ..) => {
+            let slice = move |range| ordered.with(|order| slice_rows(&order.keys, range));
+            virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row).into_any()
         }
+        (true, _, Some(reason)) => error_state("Could not load the audit log", reason),
+        (true, false, None) => skeleton(12),
+        (true, true, None) if filters.with(String::is_empty) => empty_state(
+            Icon::AUDIT,
+            "No actions yet",
+            "Actions appear here with their user, reason and result.",
+        ),
+        (true, true, None) => empty_state(Icon::SEARCH, "No results", "No entry matches these filters."),
     };
-    let failure = move || {
-        let why = log.with(|log| log.failure.clone().filter(|_| !log.entries.is_empty()));
-        why.map(
-            |why| view! { <p class="footnote warn" role="status">{text::AUDIT_FAILED_TITLE} ". " {why}</p> },
+    let error = move || {
+        let reason = log.with(|log| log.error.clone().filter(|_| !log.entries.is_empty()));
+        reason.map(
+            |reason| view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> },
         )
     };
     view! {
-        <section class="page" aria-label=text::AUDIT data-testid="audit-page">
+        <section class="page" aria-label="Audit" data-testid="audit-page">
             <header class="page-head audit-head">
-                <h1>{text::AUDIT}</h1>
-                <span class="spring"></span>
-                <FilterField hint=text::FILTER_AUDIT label=text::FILTER_AUDIT_LABEL/>
-                {narrowing(address, several)}
-                {exports(filters)}
+                <h1>"Audit"</h1>
+                <span class="spacer"></span>
+                <FilterField hint="user, path, reason, ticket" label="Filter the audit log by user, path, reason, ticket or ID"/>
+                {filter_controls(router, has_several_clusters)}
+                {export_links(filters)}
             </header>
-            {part(list)}
-            {part(failure)}
+            {dynamic(list)}
+            {dynamic(error)}
         </section>
     }
 }
 
-/// The filters beside the text, and those that the address brought.
-fn narrowing(address: Address, several: bool) -> impl IntoView {
+fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView {
     let outcome = move || {
-        let wanted = address.query("outcome");
-        text::OUTCOMES.iter().map(|(key, _)| *key).find(|key| *key == wanted).unwrap_or_default()
+        let filter = router.query("outcome");
+        text::OUTCOMES.iter().map(|(key, _)| *key).find(|key| *key == filter).unwrap_or_default()
     };
     let kinds = move || {
-        let wanted = address.query("kind");
-        let known = text::AUDIT_KINDS.iter().any(|(kind, _)| *kind == wanted);
-        let other = (!known && !wanted.is_empty()).then(|| (wanted.clone(), text::audit_kind(&wanted)));
-        let all = text::AUDIT_KINDS.iter().map(|(kind, words)| ((*kind).to_owned(), (*words).to_owned()));
-        let option = move |(kind, words): (String, String)| {
-            let selected = kind == wanted;
-            view! { <option value=kind selected=selected>{words}</option> }
+        let filter = router.query("kind");
+        let known = text::AUDIT_KINDS.iter().any(|(kind, _)| *kind == filter);
+        let other = (!known && !filter.is_empty()).then(|| (filter.clone(), text::audit_kind(&filter)));
+        let all = text::AUDIT_KINDS.iter().map(|(kind, label)| ((*kind).to_owned(), (*label).to_owned()));
+        let option = move |(kind, label): (String, String)| {
+            let selected = kind == filter;
+            view! { <option value=kind selected=selected>{label}</option> }
         };
-        let any = (String::new(), text::ANY_KIND.to_owned());
+        let any = (String::new(), "All actions".to_owned());
         std::iter::once(any).chain(other).chain(all).map(option).collect_view()
     };
     let day = move |key: &'static str, label: &'static str| {
@@ -243,29 +236,29 @@ fn narrowing(address: Address, several: bool) -> impl IntoView {
                 <input
                     type="date"
                     data-testid=format!("audit-{key}")
-                    prop:value=move || address.query(key)
-                    on:change=move |event| address.set_query(key, &event_target_value(&event))
+                    prop:value=move || router.query(key)
+                    on:change=move |event| router.set_query(key, &event_target_value(&event))
                 />
             </label>
         }
     };
-    let here = move || address.query("scope") == "here";
-    let scope = several.then(|| {
-        let name = move || address.cluster();
+    let is_current_cluster = move || router.query("scope") == "here";
+    let scope = has_several_clusters.then(|| {
+        let name = move || router.cluster();
         view! {
-            <label class="scope"><input type="checkbox" prop:checked=here
-                on:change=move |event| address.set_query("scope", if event_target_checked(&event) { "here" } else { "" })/>
+            <label class="scope"><input type="checkbox" prop:checked=is_current_cluster
+                on:change=move |event| router.set_query("scope", if event_target_checked(&event) { "here" } else { "" })/>
                 {name}</label>
         }
     });
     let chips = move || {
         let chip = move |key: &'static str| {
-            let value = address.query(key);
+            let value = router.query(key);
             (!value.is_empty()).then(|| {
                 view! {
-                    <button type="button" class="button small" title=text::without(key) data-testid=format!("audit-chip-{key}")
-                        on:click=move |_| address.set_query(key, "")>
-                        {format!("{key}: {}", visible_text(&value))} {icon(Icon::Close)}
+                    <button type="button" class="button small" title=format!("Remove the filter “{key}”") data-testid=format!("audit-chip-{key}")
+                        on:click=move |_| router.set_query(key, "")>
+                        {format!("{key}: {}", escape_invisible(&value))} {icon(Icon::CLOSE)}
                     </button>
                 }
             })
@@ -274,31 +267,30 @@ fn narrowing(address: Address, several: bool) -> impl IntoView {
     };
     view! {
         <div class="audit-filters">
-            {segments(text::OUTCOME, text::OUTCOMES.to_vec(), outcome, move |key| address.set_query("outcome", key))}
-            <select aria-label=text::KIND data-testid="audit-kind"
-                on:change=move |event| address.set_query("kind", &event_target_value(&event))>
-                {part(kinds)}
+            {segmented_control("Result", text::OUTCOMES.to_vec(), outcome, move |key| router.set_query("outcome", key))}
+            <select aria-label="Kind" data-testid="audit-kind"
+                on:change=move |event| router.set_query("kind", &event_target_value(&event))>
+                {dynamic(kinds)}
             </select>
-            {day("from", text::FROM)} {day("to", text::UNTIL)} {scope} {part(chips)}
+            {day("from", "From")} {day("to", "To")} {scope} {dynamic(chips)}
         </div>
     }
 }
 
-/// The ways to take what is shown away as a file.
-fn exports(filters: Memo<String>) -> impl IntoView {
+fn export_links(filters: Memo<String>) -> impl IntoView {
     let link = move |format: &'static str, name: &'static str| {
-        let href = move || filters.with(|filters| api::audit_export(format, filters));
+        let href = move || filters.with(|filters| api::audit_export_url(format, filters));
         view! { <a class="segment" href=href download="" data-testid=format!("export-{format}")>{name}</a> }
     };
     view! {
-        <div class="segments exports" role="group" aria-label=text::EXPORT title=text::EXPORT_HINT>
+        <div class="segments exports" role="group" aria-label="Export" title="Download all entries that match the filters">
             {link("csv", "CSV")} {link("json", "JSON")} {link("ndjson", "NDJSON")}
         </div>
     }
 }
 
-/// The filters of the address as those of the API, each with `&` before it.
-fn filters(address: Address) -> String {
+/// The query parameters for the API, each with a leading `&`.
+fn query_filters(router: Router) -> String {
     let mut text = String::new();
     let mut add = |key: &str, value: &str| {
         if !value.is_empty() {
@@ -306,50 +298,34 @@ fn filters(address: Address) -> String {
         }
     };
     for key in FILTERS {
-        add(key, address.query(key).trim());
+        add(key, router.query(key).trim());
     }
-    if address.query("scope") == "here" {
-        add("cluster", &address.cluster());
+    if router.query("scope") == "here" {
+        add("cluster", &router.cluster());
     }
-    // A day is the operator's own, and the last one counts whole.
+    // Days are in local time, and the last one is included.
     for (key, days) in [("from", 0), ("to", 1)] {
-        add(key, &midnight(&address.query(key), days).unwrap_or_default());
+        add(key, &day_start(&router.query(key), days).unwrap_or_default());
     }
     text
 }
 
-/// When a day begins here, or that many days later, in UTC.
-fn midnight(day: &str, later: u32) -> Option<String> {
+/// The start of a local day, or of a later one, in UTC.
+fn day_start(day: &str, days_later: u32) -> Option<String> {
     if day.is_empty() {
         return None;
     }
     let date = js_sys::Date::new(&format!("{day}T00:00:00").into());
-    date.set_date(date.get_date() + later);
+    date.set_date(date.get_date() + days_later);
     (!date.get_time().is_nan()).then(|| date.to_iso_string().into())
 }
 
-fn several_clusters() -> bool {
-    let live = expect_context::<Live>();
-    live.server.with_untracked(|server| server.as_ref().is_some_and(|server| server.clusters.len() > 1))
+fn has_several_clusters() -> bool {
+    let live = expect_context::<Stream>();
+    live.server.read_untracked().as_ref().is_some_and(|server| server.clusters.len() > 1)
 }
 
-fn head(several: bool) -> AnyView {
-    view! {
-        <div class="row head" class:several=several role="row" aria-rowindex="1">
-            <span class="c-when" role="columnheader">{text::WHEN}</span>
-            <span class="c-who" role="columnheader">{text::WHO}</span>
-            {several.then(|| view! { <span class="c-cluster" role="columnheader">{text::CLUSTER}</span> })}
-            <span class="c-kind" role="columnheader">{text::WHAT}</span>
-            <span class="c-path" role="columnheader">{text::PATH}</span>
-            <span class="c-why" role="columnheader">{text::WHY}</span>
-            <span class="c-outcome" role="columnheader">{text::OUTCOME}</span>
-        </div>
-    }
-    .into_any()
-}
-
-/// How bad an outcome is.
-pub(super) fn level(entry: &AuditEntry) -> Level {
+pub(crate) fn outcome_level(entry: &AuditEntry) -> Level {
     match entry.outcome.as_deref() {
         Some("done" | "refused") => Level::Ok,
         Some("unknown") => Level::Warn,
@@ -357,69 +333,31 @@ pub(super) fn level(entry: &AuditEntry) -> Level {
     }
 }
 
-/// An outcome as an icon and a word.
-pub(super) fn outcome(entry: &AuditEntry) -> impl IntoView + use<> {
-    let level = level(entry);
+pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
+    let level = outcome_level(entry);
     view! {
-        <span class=format!("word {}", badge::class(level))>{badge::mark(level)} {text::outcome_word(entry)}</span>
+        <span class=format!("word {}", level_class(level))>{level_mark(level)} {text::outcome_word(entry)}</span>
     }
 }
 
-fn row(
-    log: RwSignal<Log>,
-    seq: u64,
-    place: Signal<usize>,
-    chosen: Memo<Option<String>>,
-    several: bool,
-) -> AnyView {
-    let address = expect_context::<Address>();
-    // A line never changes, so it is read once.
+fn row(log: RwSignal<AuditLog>, seq: u64, index: Signal<usize>, selected: Memo<Option<String>>) -> AnyView {
+    let router = expect_context::<Router>();
+    // Entries never change.
     let Some(entry) = log.with_untracked(|log| log.entry(seq).cloned()) else { return ().into_any() };
-    let to = entry.audit_id.clone();
-    let open = move || {
-        if let Some(place) = beside(address, Page::Audit(Some(to.clone()))) {
-            address.go(place);
-        }
-    };
-    let open_by_key = open.clone();
-    let this = entry.audit_id.clone();
-    let is_chosen = Memo::new(move |_| chosen.with(|chosen| chosen.as_deref() == Some(&this)));
-    let why = entry.reason.clone().or_else(|| entry.detail.clone()).unwrap_or_default();
-    let why = visible_text(why.lines().next().unwrap_or_default());
-    let ticket = entry.ticket.as_deref().map(|ticket| {
-        view! { <span class="ticket mono">{visible_text(ticket)}</span> " " }
-    });
-    let role = entry.role.map(|role| role.to_string());
-    // To the second; the whole moment shows when it is pointed at.
-    let when = duration::moment(entry.at.0, zone(entry.at));
-    let when = when.split('.').next().unwrap_or_default().to_owned();
+    let entry = Arc::new(entry);
+    let id = StoredValue::new(entry.audit_id.clone());
+    let open = move || router.open_beside(Page::Audit(Some(id.get_value())));
+    let is_chosen = Memo::new(move |_| *selected.read() == Some(id.get_value()));
     view! {
         <div
+            {..row_attributes("audit-row", index, open)}
             class="row"
             class:chosen=is_chosen
-            class:several=several
-            role="row"
-            tabindex="0"
-            data-row=""
-            data-testid="audit-row"
             data-id=entry.audit_id.clone()
             data-outcome=text::outcome_word(&entry)
-            aria-rowindex=move || (place.get() + 2).to_string()
             aria-selected=move || is_chosen.get().to_string()
-            on:click=move |_| open()
-            on:keydown=move |event| {
-                if event.key() == "Enter" {
-                    open_by_key();
-                }
-            }
         >
-            <span class="c-when mono quiet" role="gridcell" title=absolute(entry.at)>{when}</span>
-            <span class="c-who" role="gridcell" title=role>{visible_text(&entry.who)}</span>
-            {several.then(|| view! { <span class="c-cluster soft" role="gridcell">{entry.cluster.clone()}</span> })}
-            <span class="c-kind" role="gridcell"><span class="kind">{text::audit_kind(&entry.kind)}</span></span>
-            <span class="c-path mono" role="gridcell">{entry.path.as_deref().map(path_text)}</span>
-            <span class="c-why soft" role="gridcell"><span class="cut" title=why.clone()>{ticket} {why.clone()}</span></span>
-            <span class="c-outcome" role="gridcell">{outcome(&entry)}</span>
+            {cells(COLUMNS, entry.clone())}
         </div>
     }
     .into_any()

@@ -1,71 +1,64 @@
-//! Deadlocks: each circle as a sentence, how sure it is, and who is best freed.
+//! Lists deadlocks, with a button that resolves each.
 
 use leptos::prelude::*;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{Deadlock, DeadlockMember};
 
-use super::short_session;
-use crate::address::Address;
-use crate::bytes::visible_text;
-use crate::duration::Level;
-use crate::route::Page;
+use crate::components::{dynamic, elapsed, level_mark, name_text, path_suffix, release_at};
+use crate::format::{Level, identity_name, short_session};
+use crate::router::{Page, Router};
 use crate::text;
-use crate::ui::action::release_at;
-use crate::ui::badge;
-use crate::ui::duration::since;
-use crate::ui::part::part;
-use crate::ui::path::{name_text, path_end};
 
-/// The deadlocks; nothing while there are none. With `to_graph` each leads to the screen Waits.
-pub(super) fn deadlocks(circles: Memo<Vec<Deadlock>>, to_graph: bool) -> impl IntoView {
-    part(move || {
-        let circles: Vec<_> =
-            circles.with(|circles| circles.iter().map(|deadlock| circle(deadlock, to_graph)).collect());
-        (!circles.is_empty()).then(|| view! { <ul class="circles">{circles}</ul> })
+/// Empty without deadlocks. With `to_graph`, each links to the Waits page.
+pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, to_graph: bool) -> impl IntoView {
+    dynamic(move || {
+        let deadlocks: Vec<_> = deadlocks
+            .with(|deadlocks| deadlocks.iter().map(|deadlock| deadlock_card(deadlock, to_graph)).collect());
+        (!deadlocks.is_empty()).then(|| view! { <ul class="deadlocks">{deadlocks}</ul> })
     })
 }
 
-fn circle(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
-    let address = expect_context::<Address>();
-    let began = deadlock.since;
+fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let since = deadlock.since;
     let seen_once = (!deadlock.confirmed)
-        .then(|| view! { <span class="chip" title=text::SEEN_ONCE_HINT>{text::SEEN_ONCE}</span> });
-    let names: Vec<String> =
-        deadlock.members.iter().map(|member| name_of(member.session, member.identity.as_deref())).collect();
+        .then(|| view! { <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span> });
+    let name = |member: &DeadlockMember| session_name(member.session, member.identity.as_deref());
+    let names: Vec<String> = deadlock.members.iter().map(name).collect();
     let last = deadlock.members.len().saturating_sub(1);
-    let members: Vec<_> =
-        deadlock.members.iter().enumerate().map(|(at, member)| link_of(member, at == last)).collect();
+    let members = deadlock.members.iter().enumerate();
+    let members: Vec<_> = members.map(|(index, member)| member_clause(member, index == last)).collect();
     let suggestion = deadlock.victim.as_ref().map(|victim| {
-        view! { <p><span class="strong">{text::SUGGESTED}</span> " " {victim.sentence.clone()}</p> }
+        view! { <p><span class="strong">"Suggested:"</span> " " {victim.sentence.clone()}</p> }
     });
     let release =
         deadlock.victim.as_ref().map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
-    let graph = to_graph.then(|| {
-        view! { <a class="button small" href=move || address.href(Page::Waits)>{text::SEE_WAITS}</a> }
+    let graph_link = to_graph.then(|| {
+        view! { <a class="button small" href=move || router.href(Page::Waits)>"Show in Waits"</a> }
     });
     view! {
-        <li class="circle" data-testid="deadlock" data-confirmed=deadlock.confirmed.to_string()>
-            {badge::mark(Level::Critical)}
+        <li class="deadlock" data-testid="deadlock" data-confirmed=deadlock.confirmed.to_string()>
+            {level_mark(Level::Critical)}
             <div class="grow">
-                <p class="circle-head">
-                    <span class="strong">{text::deadlocked(&names)} " " {since(move || Some(began))}</span>
+                <p class="deadlock-head">
+                    <span class="strong">{text::deadlock_members(&names)} " " {elapsed(move || Some(since))}</span>
                     {seen_once}
                 </p>
                 <p class="sentence">{members}</p>
                 {suggestion}
             </div>
-            <div class="circle-actions">{release} {graph}</div>
+            <div class="deadlock-actions">{release} {graph_link}</div>
         </li>
     }
 }
 
-/// `worker-3 holds /a and waits for /b, which `
-fn link_of(member: &DeadlockMember, last: bool) -> impl IntoView + use<> {
-    let address = expect_context::<Address>();
+/// `worker-3 holds /a and waits for /b; `
+fn member_clause(member: &DeadlockMember, last: bool) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
     let lock = |path: String| {
-        let to = path.clone();
-        let name = path_end(&path);
-        view! { <a class="link mono" title=path href=move || address.href(Page::Lock(to.clone()))>{name}</a> }
+        let target = path.clone();
+        let name = path_suffix(&path);
+        view! { <a class="link mono" title=path href=move || router.href(Page::Lock(target.clone()))>{name}</a> }
     };
     view! {
         {session_link(member.session, member.identity.as_deref())}
@@ -77,27 +70,23 @@ fn link_of(member: &DeadlockMember, last: bool) -> impl IntoView + use<> {
     }
 }
 
-/// A session by what it calls itself, as a way to it.
-pub(super) fn session_link(session: SessionId, identity: Option<&str>) -> AnyView {
-    let name = name_of(session, identity);
-    linked(session, name.into_any())
+pub(crate) fn session_link(session: SessionId, identity: Option<&str>) -> AnyView {
+    linked_session(session, session_name(session, identity).into_any())
 }
 
-/// The same in a row: what does not fit is elided before the end of the name.
-pub(super) fn session_cell(session: SessionId, identity: Option<&str>) -> AnyView {
-    let name = name_text(&name_of(session, identity));
-    linked(session, name.into_any())
+/// Like [`session_link`], but a long name is truncated.
+pub(crate) fn session_cell(session: SessionId, identity: Option<&str>) -> AnyView {
+    linked_session(session, name_text(&session_name(session, identity)).into_any())
 }
 
-fn name_of(session: SessionId, identity: Option<&str>) -> String {
-    let named = identity.filter(|identity| !identity.trim().is_empty()).map(visible_text);
-    named.unwrap_or_else(|| short_session(session))
+fn session_name(session: SessionId, identity: Option<&str>) -> String {
+    identity_name(identity).unwrap_or_else(|| short_session(session))
 }
 
-fn linked(session: SessionId, name: AnyView) -> AnyView {
-    let address = expect_context::<Address>();
+fn linked_session(session: SessionId, name: AnyView) -> AnyView {
+    let router = expect_context::<Router>();
     let id = session.to_string();
-    let to = id.clone();
-    view! { <a class="link strong" href=move || address.href(Page::Session(to.clone())) title=id>{name}</a> }
+    let target = id.clone();
+    view! { <a class="link strong" href=move || router.href(Page::Session(target.clone())) title=id>{name}</a> }
         .into_any()
 }

@@ -1,220 +1,269 @@
-//! What happened, the newest first; it can be paused, filtered, and says what it did not see.
+//! The event list. It can be paused and filtered.
 
 use std::sync::Arc;
 
 use leptos::prelude::*;
-use zooscope_protocol::{Content, Event, EventKind, View};
+use zooscope_protocol::view::Journal;
+use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
-use crate::address::Address;
-use crate::bytes::visible_text;
-use crate::filter::{Filter, KINDS, kind_word};
-use crate::live::use_view;
-use crate::route::Page;
+use crate::components::{
+    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, icon, keyed_rows, loading_state,
+    path_text, section, segmented_control, slice_rows, time_of_day, virtual_rows,
+};
+use crate::format::{escape_invisible, format_number};
+use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
+use crate::pages::list::{Column, cells, column_titles, row_attributes};
+use crate::router::{Page, Route, Router};
+use crate::state::{Stream, use_view};
 use crate::text;
-use crate::ui::duration::time_of_day;
-use crate::ui::empty::{empty, waiting};
-use crate::ui::field::{FilterField, segments};
-use crate::ui::icon::{Icon, icon};
-use crate::ui::part::part;
-use crate::ui::path::path_text;
-use crate::ui::virtual_rows::{ListHandle, ListKind, cut, virtual_rows};
 
-/// How many events the page keeps.
-const KEPT: u32 = 2_000;
+const MAX_EVENTS: u32 = 2_000;
+const SHOW_CHANGE: &str = "Show change";
 
-/// What the feed shows.
+const COLUMNS: &[Column<Event>] = &[
+    Column::new("c-when mono quiet", "Time", |event| time_of_day(event.at).into_any()),
+    Column::new("c-kind", "Kind", |event| {
+        view! { <span class="kind">{event_kind_name(event.kind)}</span> }.into_any()
+    }),
+    Column::new("c-path mono", "Path", |event| {
+        event.path.as_ref().map(|path| path_text(path.as_str())).into_any()
+    }),
+    Column::new("c-note soft fill", "Note", |event| {
+        if event.kind == EventKind::DataChanged {
+            return view! { <span class="link">{SHOW_CHANGE}</span> }.into_any();
+        }
+        let note = event.note.as_deref().map(escape_invisible);
+        view! { <span class="cut" title=note.clone()>{note.clone()}</span> }.into_any()
+    }),
+    Column::new("c-zxid right mono quiet", "zxid", |event| {
+        event.zxid.map(|zxid| zxid.to_string()).into_any()
+    }),
+];
+
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Shown {
+struct EventList {
     events: Arc<Vec<Event>>,
     newest: u64,
     dropped: u64,
 }
 
-/// The feed.
 #[component]
 pub(crate) fn Events() -> impl IntoView {
-    let address = expect_context::<Address>();
-    let filter = Memo::new(move |_| Filter::parse(&address.query("q")));
-    let feed = use_view(move || {
-        Some((address.cluster(), View::Journal { path: filter.with(Filter::root), limit: KEPT }))
+    let router = expect_context::<Router>();
+    let filter = Memo::new(move |_| EventFilter::parse(&router.query("q")));
+    let view = use_view(move || {
+        Some((
+            router.cluster(),
+            View::Journal { path: filter.with(EventFilter::common_path), limit: MAX_EVENTS },
+        ))
     });
     let current = Memo::new(move |_| {
-        feed.with(|content| match content {
-            Some(Content::Journal(journal)) => Some(Shown {
-                events: Arc::new(journal.events.clone()),
-                newest: journal.newest,
-                dropped: journal.dropped,
-            }),
-            _ => None,
+        view.read(|journal: &Journal| EventList {
+            events: Arc::new(journal.events.clone()),
+            newest: journal.newest,
+            dropped: journal.dropped,
         })
     });
-    // While it is paused the page shows what it showed, even of what the journal forgets.
-    let frozen = RwSignal::new(None::<Shown>);
-    let shown = Memo::new(move |_| frozen.get().or_else(|| current.get()).unwrap_or_default());
-    let paused = Memo::new(move |_| frozen.with(Option::is_some));
-    // Only what would be shown is told to be new.
-    let fresh = move || {
-        let seen = frozen.with(|frozen| frozen.as_ref().map(|frozen| frozen.newest))?;
-        let is_new = |event: &&Event| event.seq > seen && filter.with(|filter| filter.accepts(event));
-        current.with(|current| {
-            current.as_ref().map(|current| match current.events.iter().rev().filter(is_new).count() as u64 {
-                // More came than the page keeps.
-                count if count >= u64::from(KEPT) => current.newest.saturating_sub(seen),
+    // A paused list keeps its events, even if the server has dropped them.
+    let paused_list = RwSignal::new(None::<EventList>);
+    let shown = Memo::new(move |_| paused_list.get().or_else(|| current.get()).unwrap_or_default());
+    let paused = Memo::new(move |_| paused_list.with(Option::is_some));
+    // Count only events that match the filter.
+    let new_count = move || {
+        let newest_seen = paused_list.read().as_ref().map(|paused_list| paused_list.newest)?;
+        let is_new = |event: &&Event| event.seq > newest_seen && filter.read().accepts(event);
+        current.read().as_ref().map(|current| {
+            match current.events.iter().rev().filter(is_new).count() as u64 {
+                // More events than the page keeps.
+                count if count >= u64::from(MAX_EVENTS) => current.newest.saturating_sub(newest_seen),
                 count => count,
-            })
+            }
         })
     };
     let handle = ListHandle::new();
-    let toggle = move |_| {
+    let toggle_pause = move |_| {
         if paused.get_untracked() {
-            frozen.set(None);
+            paused_list.set(None);
             handle.to_top();
         } else {
-            frozen.set(current.get_untracked());
+            paused_list.set(current.get_untracked());
         }
     };
-    let passing = Memo::new(move |_| {
-        filter.with(|filter| {
-            shown.with(|shown| {
-                shown
-                    .events
-                    .iter()
-                    .rev()
-                    .filter(|event| filter.accepts(event))
-                    .map(|event| event.seq)
-                    .collect::<Vec<u64>>()
-            })
-        })
+    let matching_events = Memo::new(move |_| {
+        let (filter, shown) = (filter.read(), shown.read());
+        let matching = shown.events.iter().rev().filter(|event| filter.accepts(event));
+        matching.map(|event| event.seq).collect::<Vec<u64>>()
     });
-    let length = Memo::new(move |_| passing.with(Vec::len));
-    // Servers before 3.9 tell no transaction.
-    let numbered =
-        Memo::new(move |_| shown.with(|shown| shown.events.iter().any(|event| event.zxid.is_some())));
-    let row = move |seq: u64, place: Signal<usize>| row(shown, seq, place);
-    let kind = ListKind { role: "grid", class: "t-events", label: text::EVENTS, one_line: false };
+    let count = Memo::new(move |_| matching_events.with(Vec::len));
+    // ZooKeeper before 3.9 does not report the zxid.
+    let has_zxids = Memo::new(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
+    let row = move |seq: u64, index: Signal<usize>| row(shown, seq, index);
+    let kind = ListKind { role: "grid", class: "t-events", label: "Events", one_line: false };
     let state = Memo::new(move |_| {
-        (feed.is_ready(), passing.with(Vec::is_empty), shown.with(|shown| shown.events.is_empty()))
+        (view.is_ready(), matching_events.with(Vec::is_empty), shown.with(|shown| shown.events.is_empty()))
     });
     let list = move || match state.get() {
-        (true, true, true) => empty(Icon::Events, text::NO_EVENTS_TITLE, text::NO_EVENTS_BODY),
-        (true, true, false) => empty(Icon::Search, text::NOTHING_FOUND, text::NO_EVENTS_MATCH_BODY),
-        (true, false, _) => {
-            let slice = move |range| passing.with(|keys| cut(keys, range));
-            virtual_rows(handle, kind, head(), length, slice, row).into_any()
+        (true, true, true) => {
+            empty_state(Icon::EVENTS, "No events yet", "Changes to znodes appear here within a second.")
         }
-        (false, ..) => waiting(feed, 12),
+        (true, true, false) => {
+            empty_state(Icon::SEARCH, "No results", "No recent event matches this filter.")
+        }
+        (true, false, _) => {
+            let slice = move |range| matching_events.with(|keys| slice_rows(keys, range));
+            virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row).into_any()
+        }
+        (false, ..) => loading_state(view, 12),
     };
     let kind_term = move || {
-        let query = address.query("q");
-        KINDS
-            .into_iter()
-            .find(|kind| query.split_whitespace().any(|term| term == format!("type:{}", kind_word(*kind))))
+        let query = router.query("q");
+        FILTERABLE_KINDS.into_iter().find(|kind| {
+            query.split_whitespace().any(|term| term == format!("type:{}", event_kind_name(*kind)))
+        })
     };
     let choose = move |kind: Option<EventKind>| {
-        let query = address.query("q");
+        let query = router.query("q");
         let rest = query.split_whitespace().filter(|term| !term.starts_with("type:")).map(str::to_owned);
-        let term = kind.map(|kind| format!("type:{}", kind_word(kind)));
-        address.set_query("q", &rest.chain(term).collect::<Vec<_>>().join(" "));
+        let term = kind.map(|kind| format!("type:{}", event_kind_name(kind)));
+        router.set_query("q", &rest.chain(term).collect::<Vec<_>>().join(" "));
     };
-    let options = std::iter::once((None, text::ALL_KINDS))
-        .chain(KINDS.map(|kind| (Some(kind), kind_word(kind))))
+    let options = std::iter::once((None, "All"))
+        .chain(FILTERABLE_KINDS.map(|kind| (Some(kind), event_kind_name(kind))))
         .collect();
-    let unknown = move || {
+    let invalid_terms = move || {
         filter.with(|filter| {
-            (!filter.unknown.is_empty()).then(|| view! { <p class="footnote warn" role="status">{text::unknown_terms(&filter.unknown)}</p> })
+            (!filter.invalid_terms.is_empty()).then(|| view! { <p class="footnote warn" role="status">{text::unknown_terms(&filter.invalid_terms)}</p> })
         })
     };
     let dropped = move || {
-        let dropped = shown.with(|shown| shown.dropped);
-        (dropped > 0).then(|| view! { <p class="footnote">{text::dropped(dropped)}</p> })
+        let dropped = shown.read().dropped;
+        (dropped > 0).then(
+            || view! { <p class="footnote">{format_number(dropped)} " older events are no longer kept."</p> },
+        )
     };
     view! {
-        <section class="page" class:unnumbered=move || !numbered.get() aria-label=text::EVENTS>
+        <section class="page" class:unnumbered=move || !has_zxids.get() aria-label="Events">
             <header class="page-head">
-                <h1>{text::EVENTS}</h1>
+                <h1>"Events"</h1>
                 <button
                     type="button"
                     class="button"
                     class:pressed=paused
                     data-testid="pause-button"
                     data-key="Space"
-                    title=text::PAUSE_KEY
+                    title="Press Space to pause or resume"
                     aria-pressed=move || paused.get().to_string()
-                    on:click=toggle
+                    on:click=toggle_pause
                 >
-                    {part(move || if paused.get() { icon(Icon::Play) } else { icon(Icon::Pause) })}
-                    {part(move || if paused.get() { text::RESUME } else { text::PAUSE })}
+                    {dynamic(move || if paused.get() { icon(Icon::PLAY) } else { icon(Icon::PAUSE) })}
+                    {dynamic(move || if paused.get() { "Resume" } else { "Pause" })}
                 </button>
                 <span class="num strong" data-testid="new-events" role="status">
-                    {part(move || fresh().filter(|fresh| *fresh > 0).map(text::new_events))}
+                    {dynamic(move || new_count().filter(|new_count| *new_count > 0).map(|new_count| text::many(new_count, "new event", "new events")))}
                 </span>
-                <span class="spring"></span>
-                {segments(text::KIND, options, kind_term, choose)}
-                <FilterField hint=text::FILTER_EVENTS label=text::FILTER_EVENTS_LABEL/>
+                <span class="spacer"></span>
+                {segmented_control("Kind", options, kind_term, choose)}
+                <FilterField hint="path:/jobs/** type:deleted" label="Filter events"/>
             </header>
-            {part(unknown)}
-            {part(list)}
-            {part(dropped)}
+            {dynamic(invalid_terms)}
+            {dynamic(list)}
+            {dynamic(dropped)}
         </section>
     }
 }
 
-fn head() -> AnyView {
+/// The page that an event opens.
+fn event_route(event: &Event) -> Option<Route> {
+    let current = expect_context::<Router>().route_untracked()?;
+    Route::of_event(&current.cluster, event)
+}
+
+fn row(shown: Memo<EventList>, seq: u64, index: Signal<usize>) -> AnyView {
+    let router = expect_context::<Router>();
+    // Events never change.
+    let event = shown.with_untracked(|shown| {
+        let position = shown.events.partition_point(|event| event.seq < seq);
+        shown.events.get(position).filter(|event| event.seq == seq).cloned()
+    });
+    let Some(event) = event else { return ().into_any() };
+    let path = event.path.as_ref().map(|path| path.to_string());
+    let target = event_route(&event);
+    let open = move || {
+        if let Some(target) = target.clone() {
+            router.navigate(target);
+        }
+    };
+    let is_gap = event.kind == EventKind::Gap;
     view! {
-        <div class="row head" role="row" aria-rowindex="1">
-            <span class="c-when" role="columnheader">{text::WHEN}</span>
-            <span class="c-kind" role="columnheader">{text::KIND}</span>
-            <span class="c-path" role="columnheader">{text::PATH}</span>
-            <span class="c-note" role="columnheader">{text::NOTE}</span>
-            <span class="c-zxid right" role="columnheader">"zxid"</span>
+        <div
+            {..row_attributes("event-row", index, open)}
+            class="row"
+            class:gap=is_gap
+            data-kind=event_kind_name(event.kind)
+            data-path=path.clone()
+        >
+            {cells(COLUMNS, event.clone())}
         </div>
     }
     .into_any()
 }
 
-fn row(shown: Memo<Shown>, seq: u64, place: Signal<usize>) -> AnyView {
-    let address = expect_context::<Address>();
-    // An event never changes, so it is read once.
-    let event = shown.with_untracked(|shown| {
-        let at = shown.events.partition_point(|event| event.seq < seq);
-        shown.events.get(at).filter(|event| event.seq == seq).cloned()
+/// Empty while the page shows the past, because events are not recorded.
+pub(crate) fn recent_events(title: &'static str, path: ZnodePath, limit: u32) -> impl IntoView {
+    let clock = expect_context::<Stream>().clock;
+    let is_live = Memo::new(move |_| clock.moment.with(Option::is_none));
+    dynamic(move || is_live.get().then(|| untrack(|| event_section(title, path.clone(), limit))))
+}
+
+fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
+    let router = expect_context::<Router>();
+    let scope = (!path.is_root()).then(|| path.clone());
+    let view = use_view(move || Some((router.cluster(), View::Journal { path: scope.clone(), limit })));
+    // Connection events belong to the whole cluster.
+    let is_root = path.is_root();
+    let is_relevant = move |event: &&Event| is_root || event.kind != EventKind::Status;
+    let events = Memo::new(move |_| {
+        view.read(|journal: &Journal| journal.events.iter().filter(is_relevant).cloned().collect::<Vec<_>>())
     });
-    let Some(event) = event else { return ().into_any() };
-    let path = event.path.as_ref().map(|path| path.to_string());
-    let to = path.clone();
-    let open = move || {
-        if let Some(path) = to.clone() {
-            address.open(Page::Tree(Some(path)));
-        }
+    let event_ids = move || {
+        let newest = |events: &Vec<Event>| events.iter().rev().map(|event| event.seq).collect::<Vec<_>>();
+        events.read().as_ref().map(newest).unwrap_or_default()
     };
-    let open_by_key = open.clone();
-    let note = event.note.as_deref().map(visible_text);
-    let whole_note = note.clone();
-    let is_gap = event.kind == EventKind::Gap;
+    let row = move |seq: u64| {
+        let events = events.read_untracked();
+        events.as_ref()?.iter().find(|event| event.seq == seq).cloned().map(event_line)
+    };
+    let empty_text = move || {
+        events
+            .read()
+            .as_ref()
+            .is_some_and(Vec::is_empty)
+            .then(|| view! { <p class="quiet footnote">"No events since the console started."</p> })
+    };
+    let more = move || {
+        let route = router.link(Page::Events);
+        let filter = if path.is_root() { String::new() } else { format!("path:{path}") };
+        route.with("q", &filter).href()
+    };
+    let list = view! {
+        <ul class="lines">{keyed_rows(event_ids, move |seq, _| row(seq))}</ul>
+        {dynamic(empty_text)}
+    };
+    section(title, view! { <a class="more link" href=more>"All events"</a> }, list)
+}
+
+pub(crate) fn event_line(event: Event) -> impl IntoView {
+    let path = event.path.as_ref().map(|path| path_text(path.as_str()));
+    let note = event.note.as_deref().map(escape_invisible);
+    let change = event_route(&event)
+        .filter(|_| event.kind == EventKind::DataChanged)
+        .map(|route| view! { <a class="link" href=route.href()>{SHOW_CHANGE}</a> });
     view! {
-        <div
-            class="row"
-            class:gap=is_gap
-            role="row"
-            tabindex="0"
-            data-row=""
-            data-testid="event-row"
-            data-kind=kind_word(event.kind)
-            data-path=path.clone()
-            aria-rowindex=move || (place.get() + 2).to_string()
-            on:click=move |_| open()
-            on:keydown=move |key| {
-                if key.key() == "Enter" {
-                    open_by_key();
-                }
-            }
-        >
-            <span class="c-when mono quiet" role="gridcell">{time_of_day(event.at)}</span>
-            <span class="c-kind" role="gridcell"><span class="kind">{kind_word(event.kind)}</span></span>
-            <span class="c-path mono" role="gridcell">{path.as_deref().map(path_text)}</span>
-            <span class="c-note soft" role="gridcell" title=whole_note><span class="cut">{note}</span></span>
-            <span class="c-zxid right mono quiet" role="gridcell">{event.zxid.map(|zxid| zxid.to_string())}</span>
-        </div>
+        <li class="line" data-kind=event_kind_name(event.kind)>
+            <span class="quiet mono">{time_of_day(event.at)}</span>
+            <span class="kind">{event_kind_name(event.kind)}</span>
+            <span class="mono grow">{path} {note.map(|note| view! { <span class="soft note">{note}</span> })}</span>
+            {change}
+        </li>
     }
-    .into_any()
 }

@@ -1,8 +1,6 @@
-//! The wait-for graph, drawn.
+//! Draws the wait-for graph.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use leptos::html::Div;
 use leptos::prelude::*;
@@ -10,93 +8,87 @@ use wasm_bindgen::JsCast;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitGraph, WaitNode};
 
-use super::waits::name_of;
-use crate::address::Address;
-use crate::graph::{
-    self, Direction, HEIGHT, Key, Layout, Lens, Line, Picture, Spot, WIDTH, corner, extent, neighbour,
-    shorten,
-};
+use crate::components::{Icon, dynamic, icon, keyed_rows, latest, track_drag};
+use crate::format::short_session;
+use crate::pages::waits::node_name;
+use crate::router::Router;
 use crate::text;
-use crate::ui::each::each;
-use crate::ui::icon::{Icon, icon};
-use crate::ui::part::part;
+use crate::wait_graph::{
+    Cell, Diagram, Direction, Edge, Layout, NODE_HEIGHT, NODE_WIDTH, Node, PanZoom, build_diagram,
+    compute_layout, diagram_size, edge_path, nearest_node, node_position, transitive_waiters,
+    truncate_middle,
+};
 
-/// The smallest that the picture is drawn at first: what does not fit then is moved into sight.
-const LEAST: f64 = 0.85;
-/// How much a press or a turn of the wheel enlarges.
-const ZOOM: f64 = 1.25;
-/// A press that moves farther than this moves the picture and chooses nothing.
-const STILL: f64 = 4.0;
-/// The highest that the picture is.
-const TALLEST: f64 = 520.0;
-/// Letters of a session's name and of a lock's that fit.
-const LETTERS: (usize, usize) = (17, 18);
+/// Larger diagrams must be scrolled.
+const MIN_INITIAL_SCALE: f64 = 0.85;
+const ZOOM_FACTOR: f64 = 1.25;
+const MAX_HEIGHT: f64 = 520.0;
+/// For session names and lock names.
+const MAX_LABEL_LENGTHS: (usize, usize) = (17, 18);
 
-/// What the parts of the picture share.
 #[derive(Clone, Copy)]
-struct Board {
+struct GraphView {
     waits: Memo<WaitGraph>,
-    picture: Memo<Picture>,
+    diagram: Memo<Diagram>,
     layout: Memo<Layout>,
-    /// The chosen session and everything behind it.
-    lit: Memo<Option<BTreeSet<Key>>>,
-    chosen: Memo<Option<SessionId>>,
-    /// The folds that the operator opened.
-    open: RwSignal<BTreeSet<Key>>,
-    lens: RwSignal<Lens>,
-    /// Where the keyboard is.
-    current: RwSignal<Option<Key>>,
-    /// Whether the press that ends now has moved the picture.
+    /// The selected session and everything that waits for it.
+    highlighted: Memo<Option<BTreeSet<Node>>>,
+    selected: Memo<Option<SessionId>>,
+    expanded: RwSignal<BTreeSet<Node>>,
+    pan_zoom: RwSignal<PanZoom>,
+    focused: RwSignal<Option<Node>>,
+    /// Whether the current pointer press has moved the diagram.
     dragged: StoredValue<bool>,
-    /// Whether the focus is to follow to where the keyboard is now.
-    follow: StoredValue<bool>,
-    window: NodeRef<Div>,
+    /// Whether the next focused node also receives the browser's focus.
+    move_focus: StoredValue<bool>,
+    viewport: NodeRef<Div>,
 }
 
-impl Board {
+impl GraphView {
     fn size(self) -> (f64, f64) {
-        let element = self.window.get_untracked();
+        let element = self.viewport.get_untracked();
         element.map_or((0.0, 0.0), |div| (f64::from(div.client_width()), f64::from(div.client_height())))
     }
 
     fn fit(self, least: f64) {
-        let picture = self.layout.with_untracked(extent);
+        let diagram = self.layout.with_untracked(diagram_size);
         let (width, height) = self.size();
         if width > 0.0 {
-            self.lens.set(Lens::fit(picture, (width, height.max(TALLEST.min(picture.1))), least));
+            self.pan_zoom.set(PanZoom::fit(diagram, (width, height.max(MAX_HEIGHT.min(diagram.1))), least));
         }
     }
 
     fn zoom(self, factor: f64) {
         let (width, height) = self.size();
-        self.lens.update(|lens| *lens = lens.zoomed(factor, (width / 2.0, height / 2.0)));
+        self.pan_zoom.update(|pan_zoom| *pan_zoom = pan_zoom.zoomed(factor, (width / 2.0, height / 2.0)));
     }
 
-    fn show(self, key: &Key) {
-        let spot = self.layout.with_untracked(|layout| layout.spots.get(key).copied());
+    fn reveal(self, key: &Node) {
+        let cell = self.layout.read_untracked().cells.get(key).copied();
         let size = self.size();
-        if let Some(spot) = spot.filter(|_| size.0 > 0.0) {
-            self.lens.maybe_update(|lens| {
-                let before = *lens;
-                // With the first of those that wait for it, where both have room.
-                let behind = Spot { column: spot.column + 1, ..spot };
-                *lens = lens.showing(behind, size).showing(spot, size);
-                *lens != before
+        if let Some(cell) = cell.filter(|_| size.0 > 0.0) {
+            self.pan_zoom.maybe_update(|pan_zoom| {
+                let before = *pan_zoom;
+                // Also show the first waiter, if there is room.
+                let behind = Cell { column: cell.column + 1, ..cell };
+                *pan_zoom = pan_zoom.revealing(behind, size).revealing(cell, size);
+                *pan_zoom != before
             });
         }
     }
 
-    /// Chooses a session, or opens a fold.
-    fn press(self, address: Address, key: &Key) {
+    fn activate(self, router: Router, key: &Node) {
         match key.session() {
-            Some(session) if self.chosen.get_untracked() == Some(session) => address.set_query("session", ""),
-            Some(session) => address.set_query("session", &session.to_string()),
+            Some(session) if self.selected.get_untracked() == Some(session) => {
+                router.set_query("session", "");
+            }
+            Some(session) => router.set_query("session", &session.to_string()),
             None => {
-                // The keyboard goes on with the first that was folded, for the fold is gone.
-                let first = self.picture.with_untracked(|picture| picture.folded.get(key)?.first().copied());
-                self.follow.set_value(true);
-                self.current.set(first.map(Key::One));
-                self.open.update(|open| {
+                // The group disappears. Focus its first session instead.
+                let first = self.diagram.with_untracked(|diagram| diagram.groups.get(key)?.first().copied());
+                self.move_focus.set_value(true);
+                self.focused.set(first.map(Node::Session));
+                self.expanded.update(|open| {
                     open.insert(key.clone());
                 });
             }
@@ -104,70 +96,70 @@ impl Board {
     }
 }
 
-/// The picture of `waits`; choosing a session puts it into the address.
-pub(super) fn graph(waits: Memo<WaitGraph>, chosen: Memo<Option<String>>) -> impl IntoView {
-    let address = expect_context::<Address>();
-    let chosen = Memo::new(move |_| chosen.with(|id| id.as_ref()?.parse::<SessionId>().ok()));
+/// Selecting a session adds it to the URL.
+pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<String>>) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let selected = Memo::new(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
     let open = RwSignal::new(BTreeSet::new());
-    let picture = Memo::new(move |_| {
-        let keep: BTreeSet<SessionId> = chosen.get().into_iter().collect();
-        waits.with(|waits| open.with(|open| graph::fold(waits, open, &keep)))
+    let diagram = Memo::new(move |_| {
+        let keep: BTreeSet<SessionId> = selected.get().into_iter().collect();
+        waits.with(|waits| open.with(|open| build_diagram(waits, open, &keep)))
     });
     let layout =
-        Memo::new(move |before: Option<&Layout>| picture.with(|picture| graph::lay_out(picture, before)));
-    let lit = Memo::new(move |_| {
-        let key = Key::One(chosen.get()?);
-        picture.with(|picture| picture.nodes.contains(&key).then(|| graph::behind(picture, &key)))
+        Memo::new(move |before: Option<&Layout>| diagram.with(|diagram| compute_layout(diagram, before)));
+    let highlighted = Memo::new(move |_| {
+        let key = Node::Session(selected.get()?);
+        diagram.with(|diagram| diagram.nodes.contains(&key).then(|| transitive_waiters(diagram, &key)))
     });
-    let board = Board {
+    let graph = GraphView {
         waits,
-        picture,
+        diagram,
         layout,
-        lit,
-        chosen,
-        open,
-        lens: RwSignal::new(Lens::PLAIN),
-        current: RwSignal::new(None),
+        highlighted,
+        selected,
+        expanded: open,
+        pan_zoom: RwSignal::new(PanZoom::IDENTITY),
+        focused: RwSignal::new(None),
         dragged: StoredValue::new(false),
-        follow: StoredValue::new(false),
-        window: NodeRef::new(),
+        move_focus: StoredValue::new(false),
+        viewport: NodeRef::new(),
     };
-    // The first look fits the width; from then on the lens is the operator's.
+    // Fit the width once. Afterwards the user is in control.
     Effect::new(move |fitted: Option<bool>| {
-        let ready = board.window.get().is_some();
+        let ready = graph.viewport.get().is_some();
         if ready && fitted != Some(true) {
-            board.fit(LEAST);
+            graph.fit(MIN_INITIAL_SCALE);
         }
         ready
     });
     Effect::new(move || {
-        if let Some(session) = chosen.get() {
-            // The panel that opens beside takes its room first.
-            request_animation_frame(move || board.show(&Key::One(session)));
+        if let Some(session) = selected.get() {
+            // Wait until the panel beside the graph has its width.
+            request_animation_frame(move || graph.reveal(&Node::Session(session)));
         }
     });
-    let nodes = move || picture.with(|picture| picture.nodes.clone());
-    let lines = move || picture.with(|picture| picture.lines.clone());
+    let nodes = move || diagram.read().nodes.clone();
+    let lines = move || diagram.read().edges.clone();
     let height = move || {
-        let picture = layout.with(extent).1 * board.lens.get().scale;
-        format!("{}px", picture.clamp(140.0, TALLEST))
+        let diagram = layout.with(diagram_size).1 * graph.pan_zoom.get().scale;
+        format!("{}px", diagram.clamp(140.0, MAX_HEIGHT))
     };
     let transform = move || {
-        let lens = board.lens.get();
-        format!("translate({} {}) scale({})", lens.x, lens.y, lens.scale)
+        let pan_zoom = graph.pan_zoom.get();
+        format!("translate({} {}) scale({})", pan_zoom.x, pan_zoom.y, pan_zoom.scale)
     };
-    let is_open = move || open.with(|open| !open.is_empty());
+    let is_open = move || !open.read().is_empty();
     view! {
         <section class="graph" data-testid="wait-graph">
             <div
                 class="graph-window"
-                node_ref=board.window
+                node_ref=graph.viewport
                 style:height=height
-                on:keydown=move |event| pressed(board, address, &event)
-                on:wheel=move |event| turned(board, &event)
-                on:pointerdown=move |event| drag(board, &event)
+                on:keydown=move |event| handle_key(graph, router, &event)
+                on:wheel=move |event| handle_wheel(graph, &event)
+                on:pointerdown=move |event| handle_drag(graph, &event)
             >
-                <svg width="100%" height="100%" role="group" aria-label=text::GRAPH aria-description=text::GRAPH_KEYS>
+                <svg width="100%" height="100%" role="group" aria-label="Wait graph: blockers on the left, waiters on the right" aria-description=text::GRAPH_KEYS>
                     <defs>
                         <marker id="arrow" viewBox="0 0 8 8" refX="6" refY="4" markerWidth="7" markerHeight="7" orient="auto-start-reverse">
                             <path class="arrow" d="M1 1 7 4 1 7z"></path>
@@ -177,26 +169,26 @@ pub(super) fn graph(waits: Memo<WaitGraph>, chosen: Memo<Option<String>>) -> imp
                         </marker>
                     </defs>
                     <g transform=transform>
-                        {each(lines, move |line, _| edge(board, line))}
-                        {each(nodes, move |key, _| node(board, address, key))}
+                        {keyed_rows(lines, move |edge, _| edge_view(graph, edge))}
+                        {keyed_rows(nodes, move |key, _| node_view(graph, router, key))}
                     </g>
                 </svg>
             </div>
             <div class="graph-foot">
             <p class="legend quiet">
-                <span><span class="knot holds" aria-hidden="true"></span> {text::LEGEND_HOLDS}</span>
-                <span><span class="knot waits" aria-hidden="true"></span> {text::LEGEND_WAITS}</span>
+                <span><span class="marker holds" aria-hidden="true"></span> "holder"</span>
+                <span><span class="marker waits" aria-hidden="true"></span> "waiter"</span>
                 <span>
                     <svg class="legend-line" width="28" height="8" viewBox="0 0 28 8" aria-hidden="true"><path class="wait-line line" d="M2 4H26"></path></svg>
-                    {text::LEGEND_LINE}
+                    "ahead in line"
                 </span>
             </p>
             <div class="graph-tools">
-                <button type="button" class="icon-button" aria-label=text::ZOOM_OUT title=text::ZOOM_OUT on:click=move |_| board.zoom(1.0 / ZOOM)>{icon(Icon::Minus)}</button>
-                <button type="button" class="icon-button" aria-label=text::ZOOM_IN title=text::ZOOM_IN on:click=move |_| board.zoom(ZOOM)>{icon(Icon::Plus)}</button>
-                <button type="button" class="icon-button" aria-label=text::ZOOM_FIT title=text::ZOOM_FIT on:click=move |_| board.fit(0.2)>{icon(Icon::Fit)}</button>
-                {part(move || is_open().then(|| view! {
-                    <button type="button" class="button small" on:click=move |_| open.set(BTreeSet::new())>{text::FOLD_AGAIN}</button>
+                <button type="button" class="icon-button" aria-label="Zoom out" title="Zoom out" on:click=move |_| graph.zoom(1.0 / ZOOM_FACTOR)>{icon(Icon::MINUS)}</button>
+                <button type="button" class="icon-button" aria-label="Zoom in" title="Zoom in" on:click=move |_| graph.zoom(ZOOM_FACTOR)>{icon(Icon::PLUS)}</button>
+                <button type="button" class="icon-button" aria-label="Fit to view" title="Fit to view" on:click=move |_| graph.fit(0.2)>{icon(Icon::FIT)}</button>
+                {dynamic(move || is_open().then(|| view! {
+                    <button type="button" class="button small" on:click=move |_| open.set(BTreeSet::new())>"Collapse groups"</button>
                 }))}
             </div>
             </div>
@@ -204,95 +196,78 @@ pub(super) fn graph(waits: Memo<WaitGraph>, chosen: Memo<Option<String>>) -> imp
     }
 }
 
-/// What a session is at the moment.
-fn node_of(board: Board, session: SessionId) -> Option<WaitNode> {
-    board.waits.with(|waits| waits.sessions.iter().find(|node| node.session == session).cloned())
-}
-
-fn spot_of(board: Board, key: &Key) -> Option<Spot> {
-    board.layout.with(|layout| layout.spots.get(key).copied())
-}
-
-fn node(board: Board, address: Address, key: Key) -> AnyView {
-    let at = key.clone();
-    let spot = Memo::new(move |before: Option<&Spot>| {
-        spot_of(board, &at).or_else(|| before.copied()).unwrap_or_default()
-    });
+fn node_view(graph: GraphView, router: Router, key: Node) -> AnyView {
     let session = key.session();
-    let info = Memo::new(move |before: Option<&Option<WaitNode>>| {
-        let now = session.and_then(|session| node_of(board, session));
-        now.or_else(|| before.cloned().flatten())
+    let key = StoredValue::new(key);
+    let cell = latest(move || graph.layout.read().cells.get(&*key.read_value()).copied());
+    let info = latest(move || {
+        graph.waits.read().sessions.iter().find(|node| Some(node.session) == session).cloned()
     });
-    let read = move |what: fn(&WaitNode) -> bool| info.with(|node| node.as_ref().is_some_and(what));
-    let this = key.clone();
-    let dim = Memo::new(move |_| board.lit.with(|lit| lit.as_ref().is_some_and(|lit| !lit.contains(&this))));
-    let is_chosen = Memo::new(move |_| session.is_some() && board.chosen.get() == session);
-    let this = key.clone();
-    // One of them can be reached with the tabulator: where the keyboard is, or the first.
-    let is_current = Memo::new(move |_| match board.current.get() {
-        Some(current) if board.layout.with(|layout| layout.spots.contains_key(&current)) => current == this,
-        _ => board.picture.with(|picture| picture.nodes.first() == Some(&this)),
+    let read = move |what: fn(&WaitNode) -> bool| info.read().as_ref().is_some_and(what);
+    let is_dimmed = Memo::new(move |_| {
+        graph.highlighted.read().as_ref().is_some_and(|highlighted| !highlighted.contains(&*key.read_value()))
+    });
+    let is_chosen = Memo::new(move |_| session.is_some() && graph.selected.get() == session);
+    // Only one node is in the tab order: the focused one or the first.
+    let is_current = Memo::new(move |_| {
+        let focused = graph.focused.get().filter(|node| graph.layout.read().cells.contains_key(node));
+        let current = focused.or_else(|| graph.diagram.read().nodes.first().cloned());
+        current == Some(key.get_value())
     });
     let element = NodeRef::<leptos::svg::G>::new();
-    let this = key.clone();
     Effect::new(move || {
-        let here = board.current.with(|current| current.as_ref() == Some(&this));
-        if here
-            && board.follow.get_value()
+        let is_focused = graph.focused.read().as_ref() == Some(&*key.read_value());
+        if is_focused
+            && graph.move_focus.get_value()
             && let Some(element) = element.get()
         {
-            board.follow.set_value(false);
+            graph.move_focus.set_value(false);
             let _ = element.unchecked_ref::<web_sys::HtmlElement>().focus();
         }
     });
-    let (fold, pressed_key, focused) = (key.clone(), key.clone(), key.clone());
-    let count = move || board.picture.with(|picture| picture.folded.get(&fold).map_or(0, Vec::len));
+    let count = move || graph.diagram.read().groups.get(&*key.read_value()).map_or(0, Vec::len);
     let name = move || match info.get() {
-        Some(node) => shorten(&name_of(&node), LETTERS.0),
-        None => text::folded(count()),
+        Some(node) => truncate_middle(&node_name(&node), MAX_LABEL_LENGTHS.0),
+        None => text::more(count()),
     };
-    let below = move || {
+    let second_line = move || {
         info.with(|node| match node {
-            Some(node) if node.deadlocked => format!("{} · {}", text::DEADLOCK, text::behind(node.behind)),
-            Some(node) if node.behind > 0 => text::behind(node.behind),
-            Some(node) => node.client.clone().unwrap_or_else(|| super::short_session(node.session)),
-            None => text::IN_LINE_TOO.to_owned(),
+            Some(node) if node.deadlocked => {
+                format!("deadlock · {}", text::blocked_count(node.behind))
+            }
+            Some(node) if node.behind > 0 => text::blocked_count(node.behind),
+            Some(node) => node.client.clone().unwrap_or_else(|| short_session(node.session)),
+            None => "click to expand".to_owned(),
         })
     };
-    // The name for those who do not see the graph begins with the words that are seen: voice control presses by them.
-    let label = {
-        let name = name.clone();
-        move || {
-            let mut words = vec![name(), below()];
-            info.with(|node| {
-                let Some(node) = node else { return };
-                if node.root && !node.deadlocked {
-                    words.push(text::HEAD.to_owned());
-                }
-                words.push(text::node_label(&name_of(node), node.holds.len(), node.waits.len()));
-            });
-            words.join(", ")
+    // The accessible name must start with the visible text for voice control.
+    let label = move || {
+        let mut parts = vec![name(), second_line()];
+        if let Some(node) = info.read().as_ref() {
+            if node.root && !node.deadlocked {
+                parts.push("Root blocker".to_owned());
+            }
+            parts.push(text::node_label(&node_name(node), node.holds.len(), node.waits.len()));
         }
+        parts.join(", ")
     };
     let title = move || {
-        info.with(|node| {
-            node.as_ref().map(|node| {
-                let parts = [Some(node.session.to_string()), node.identity.clone(), node.client.clone()];
-                view! { <title>{parts.into_iter().flatten().collect::<Vec<_>>().join("\n")}</title> }
-            })
+        info.read().as_ref().map(|node| {
+            let parts = [Some(node.session.to_string()), node.identity.clone(), node.client.clone()];
+            view! { <title>{parts.into_iter().flatten().collect::<Vec<_>>().join("\n")}</title> }
         })
     };
     let badge = move || {
         if read(|node| node.deadlocked) {
-            // The octagon of all that is critical.
+            // Icon for critical findings.
             view! { <path class="node-alarm" d="M161.6 16.9h4.8l3.4 3.4v4.8l-3.4 3.4h-4.8l-3.4-3.4v-4.8zM164 19.6v3.4M164 25.6h.01"></path> }
                 .into_any()
         } else if read(|node| node.root) {
             view! {
                 <g class="node-head">
-                    <title>{text::HEAD_HINT}</title>
+                    <title>{text::ROOT_BLOCKER_HINT}</title>
                     <rect x="104" y="25" width="72" height="15" rx="3"></rect>
-                    <text x="140" y="36" text-anchor="middle">{text::HEAD}</text>
+                    <text x="140" y="36" text-anchor="middle">"Root blocker"</text>
                 </g>
             }
             .into_any()
@@ -304,14 +279,14 @@ fn node(board: Board, address: Address, key: Key) -> AnyView {
     view! {
         <g
             class="wait-node"
-            class:fold=session.is_none()
+            class:grouped=session.is_none()
             class:chosen=is_chosen
-            class:dim=dim
+            class:dim=is_dimmed
             class:root=move || read(|node| node.root)
             class:deadlocked=move || read(|node| node.deadlocked)
             node_ref=element
             transform=move || {
-                let (x, y) = corner(spot.get());
+                let (x, y) = node_position(cell.get().unwrap_or_default());
                 format!("translate({x} {y})")
             }
             tabindex=move || if is_current.get() { "0" } else { "-1" }
@@ -321,113 +296,108 @@ fn node(board: Board, address: Address, key: Key) -> AnyView {
             data-testid=if session.is_some() { "wait-node" } else { "wait-fold" }
             data-session=session.map(|session| session.to_string())
             on:click=move |_| {
-                if !board.dragged.get_value() {
-                    board.press(address, &pressed_key);
+                if !graph.dragged.get_value() {
+                    graph.activate(router, &key.get_value());
                 }
             }
-            on:focus=move |_| board.current.set(Some(focused.clone()))
+            on:focus=move |_| graph.focused.set(Some(key.get_value()))
         >
-            {part(title)}
-            <rect class="node-box" width=WIDTH.to_string() height=HEIGHT.to_string() rx="6"></rect>
-            <circle class="node-knot" class:holds=holds cx="17" cy=(HEIGHT / 2.0).to_string() r="6"></circle>
+            {dynamic(title)}
+            <rect class="node-box" width=NODE_WIDTH.to_string() height=NODE_HEIGHT.to_string() rx="6"></rect>
+            <circle class="node-marker" class:holds=holds cx="17" cy=(NODE_HEIGHT / 2.0).to_string() r="6"></circle>
             <text class="node-name" x="33" y="20">{name}</text> " "
-            <text class="node-below" x="33" y="36">{below}</text> " "
-            {part(badge)}
+            <text class="node-below" x="33" y="36">{second_line}</text> " "
+            {dynamic(badge)}
         </g>
     }
     .into_any()
 }
 
-fn edge(board: Board, line: Line) -> AnyView {
-    let (from, to, this) = (line.from.clone(), line.to.clone(), line.clone());
-    let way = Memo::new(move |before: Option<&(String, (f64, f64), bool)>| {
-        let now = board.layout.with(|layout| {
-            let (blocker, waiter) = (layout.spots.get(&from)?, layout.spots.get(&to)?);
-            let closes = layout.closing.contains(&this);
-            let (way, label) = graph::line(*blocker, *waiter, closes);
-            Some((way, label, closes))
-        });
-        now.or_else(|| before.cloned()).unwrap_or_default()
+fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
+    let (from, to, own_key) = (edge.from.clone(), edge.to.clone(), edge.clone());
+    let line = latest(move || {
+        let layout = graph.layout.read();
+        let (blocker, waiter) = (layout.cells.get(&from)?, layout.cells.get(&to)?);
+        Some(edge_path(*blocker, *waiter, layout.back_edges.contains(&own_key)))
     });
-    let (from, to) = (line.from.clone(), line.to.clone());
-    let dim = Memo::new(move |_| {
-        board.lit.with(|lit| lit.as_ref().is_some_and(|lit| !(lit.contains(&from) && lit.contains(&to))))
+    let line_path = move || line.get().unwrap_or_default().0;
+    let label_position = move || line.get().unwrap_or_default().1;
+    let (from, to) = (edge.from.clone(), edge.to.clone());
+    let is_dimmed = Memo::new(move |_| {
+        let highlighted = graph.highlighted.read();
+        highlighted.as_ref().is_some_and(|nodes| !(nodes.contains(&from) && nodes.contains(&to)))
     });
-    let (from, to) = (line.from.session(), line.to.session());
-    let in_circle = Memo::new(move |_| {
-        let circle = |session: Option<SessionId>| {
+    let (from, to) = (edge.from.session(), edge.to.session());
+    let in_deadlock = Memo::new(move |_| {
+        let is_deadlocked = |session: Option<SessionId>| {
             session.is_some_and(|session| {
-                board.waits.with(|waits| {
-                    waits.sessions.iter().any(|node| node.session == session && node.deadlocked)
-                })
+                graph.waits.read().sessions.iter().any(|node| node.session == session && node.deadlocked)
             })
         };
-        circle(from) && circle(to)
+        is_deadlocked(from) && is_deadlocked(to)
     });
-    // A line of those who wait for one lock names it once, at its beginning.
-    let (blocker, lock) = (line.from.clone(), line.lock.clone());
+    // Name the lock only at the first edge of a queue.
+    let (blocker, lock) = (edge.from.clone(), edge.lock.clone());
     let named = Memo::new(move |_| {
-        line.held
-            || board
-                .picture
-                .with(|picture| !picture.lines.iter().any(|other| other.to == blocker && other.lock == lock))
+        let is_behind = |other: &Edge| other.to == blocker && other.lock == lock;
+        edge.held || !graph.diagram.read().edges.iter().any(is_behind)
     });
-    let lock = line.lock.clone();
+    let lock = edge.lock.clone();
     let label = move || {
         named.get().then(|| {
             let end = lock.rsplit('/').next().unwrap_or_default().to_owned();
-            let any = if line.any { text::ANY } else { "" };
-            let whole = lock.clone();
+            let any = if edge.any { " (any)" } else { "" };
+            let lock_path = lock.clone();
             view! {
-                <text class="line-label" x=move || way.get().1.0.to_string() y=move || way.get().1.1.to_string() text-anchor="middle">
-                    <title>{whole}</title>
-                    {shorten(&end, LETTERS.1)} {any}
+                <text class="line-label" x=move || label_position().0.to_string() y=move || label_position().1.to_string() text-anchor="middle">
+                    <title>{lock_path}</title>
+                    {truncate_middle(&end, MAX_LABEL_LENGTHS.1)} {any}
                 </text>
             }
         })
     };
     view! {
-        <g class="wait-edge" class:dim=dim class:critical=in_circle>
+        <g class="wait-edge" class:dim=is_dimmed class:critical=in_deadlock>
             <path
                 class="wait-line"
-                class:line=!line.held
-                class:any=line.any
-                d=move || way.get().0
-                marker-end=move || if in_circle.get() { "url(#arrow-critical)" } else { "url(#arrow)" }
+                class:line=!edge.held
+                class:any=edge.any
+                d=line_path
+                marker-end=move || if in_deadlock.get() { "url(#arrow-critical)" } else { "url(#arrow)" }
             ></path>
-            {part(label)}
+            {dynamic(label)}
         </g>
     }
     .into_any()
 }
 
-/// The keys of the picture.
-fn pressed(board: Board, address: Address, event: &web_sys::KeyboardEvent) {
+fn handle_key(graph: GraphView, router: Router, event: &web_sys::KeyboardEvent) {
     if event.ctrl_key() || event.meta_key() || event.alt_key() {
         return;
     }
-    let go = |direction: Direction| {
-        let first = || board.picture.with_untracked(|picture| picture.nodes.first().cloned());
-        let here = board.current.get_untracked().or_else(first);
-        let next =
-            here.and_then(|here| board.layout.with_untracked(|layout| neighbour(layout, &here, direction)));
+    let focus_neighbour = |direction: Direction| {
+        let first = || graph.diagram.read_untracked().nodes.first().cloned();
+        let current = graph.focused.get_untracked().or_else(first);
+        let next = current.and_then(|current| {
+            graph.layout.with_untracked(|layout| nearest_node(layout, &current, direction))
+        });
         if let Some(next) = next {
-            board.show(&next);
-            board.follow.set_value(true);
-            board.current.set(Some(next));
+            graph.reveal(&next);
+            graph.move_focus.set_value(true);
+            graph.focused.set(Some(next));
         }
     };
     match event.key().as_str() {
-        "ArrowLeft" => go(Direction::Left),
-        "ArrowRight" => go(Direction::Right),
-        "ArrowUp" => go(Direction::Up),
-        "ArrowDown" => go(Direction::Down),
-        "+" | "=" => board.zoom(ZOOM),
-        "-" => board.zoom(1.0 / ZOOM),
-        "0" => board.fit(0.2),
+        "ArrowLeft" => focus_neighbour(Direction::Left),
+        "ArrowRight" => focus_neighbour(Direction::Right),
+        "ArrowUp" => focus_neighbour(Direction::Up),
+        "ArrowDown" => focus_neighbour(Direction::Down),
+        "+" | "=" => graph.zoom(ZOOM_FACTOR),
+        "-" => graph.zoom(1.0 / ZOOM_FACTOR),
+        "0" => graph.fit(0.2),
         "Enter" | " " => {
-            if let Some(key) = board.current.get_untracked() {
-                board.press(address, &key);
+            if let Some(key) = graph.focused.get_untracked() {
+                graph.activate(router, &key);
             }
         }
         _ => return,
@@ -436,47 +406,22 @@ fn pressed(board: Board, address: Address, event: &web_sys::KeyboardEvent) {
     event.stop_propagation();
 }
 
-/// The wheel scrolls the page; with Ctrl, or as a pinch tells it, it zooms, and to the side it moves the picture.
-fn turned(board: Board, event: &web_sys::WheelEvent) {
+/// The wheel scrolls the page. With Ctrl or a pinch it zooms; horizontally it moves the diagram.
+fn handle_wheel(graph: GraphView, event: &web_sys::WheelEvent) {
     if event.ctrl_key() || event.meta_key() {
         event.prevent_default();
-        let place = board.window.get_untracked().map(|window| window.get_bounding_client_rect());
-        let (left, top) = place.map_or((0.0, 0.0), |place| (place.left(), place.top()));
-        let at = (f64::from(event.client_x()) - left, f64::from(event.client_y()) - top);
+        let bounds = graph.viewport.get_untracked().map(|window| window.get_bounding_client_rect());
+        let (left, top) = bounds.map_or((0.0, 0.0), |bounds| (bounds.left(), bounds.top()));
+        let position = (f64::from(event.client_x()) - left, f64::from(event.client_y()) - top);
         let factor = (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp();
-        board.lens.update(|lens| *lens = lens.zoomed(factor, at));
+        graph.pan_zoom.update(|pan_zoom| *pan_zoom = pan_zoom.zoomed(factor, position));
     } else if event.delta_x().abs() > event.delta_y().abs() {
         event.prevent_default();
-        board.lens.update(|lens| *lens = lens.moved((-event.delta_x(), 0.0)));
+        graph.pan_zoom.update(|pan_zoom| *pan_zoom = pan_zoom.panned((-event.delta_x(), 0.0)));
     }
 }
 
-/// A press that moves takes the picture along until it ends, wherever that is.
-fn drag(board: Board, event: &web_sys::PointerEvent) {
-    board.dragged.set_value(false);
-    if event.button() != 0 {
-        return;
-    }
-    let start = (f64::from(event.client_x()), f64::from(event.client_y()));
-    let lens = board.lens.get_untracked();
-    let moved = window_event_listener(leptos::ev::pointermove, move |event| {
-        let by = (f64::from(event.client_x()) - start.0, f64::from(event.client_y()) - start.1);
-        if board.dragged.get_value() || by.0.hypot(by.1) > STILL {
-            board.dragged.set_value(true);
-            board.lens.set(lens.moved(by));
-        }
-    });
-    let ends = Rc::new(RefCell::new(vec![moved]));
-    let all = Rc::clone(&ends);
-    let end = move || {
-        all.borrow_mut().drain(..).for_each(WindowListenerHandle::remove);
-        // The press itself comes after the end of it and asks whether it was one.
-        request_animation_frame(move || board.dragged.set_value(false));
-    };
-    let (up, cancelled) = (end.clone(), end);
-    let listeners = [
-        window_event_listener(leptos::ev::pointerup, move |_| up()),
-        window_event_listener(leptos::ev::pointercancel, move |_| cancelled()),
-    ];
-    ends.borrow_mut().extend(listeners);
+fn handle_drag(graph: GraphView, event: &web_sys::PointerEvent) {
+    let pan_zoom = graph.pan_zoom.get_untracked();
+    track_drag(event, graph.dragged, move |distance| graph.pan_zoom.set(pan_zoom.panned(distance)));
 }

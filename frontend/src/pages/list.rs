@@ -1,175 +1,297 @@
-//! What the lists of locks, queues and sessions have in common: a filter and an order in the address, as many rows as are
-//! looked at, an order that stays while it is pointed at, and a row that opens beside the list.
+//! The columns of all lists, and lists whose rows open a page beside them. A new column needs only an entry in the
+//! list's `COLUMNS`.
 
+use leptos::attr::Attribute;
 use leptos::prelude::*;
-use zooscope_protocol::{Content, View};
+use wasm_bindgen::JsCast;
+use zooscope_protocol::View;
 
-use super::beside;
-use crate::address::Address;
-use crate::duration::grouped;
-use crate::live::{Feed, use_view};
-use crate::route::Page;
+use crate::components::{
+    FilterField, Icon, ListHandle, ListKind, dynamic, icon, latest, loading_state, no_matches,
+    option_control, slice_rows, virtual_rows,
+};
+use crate::format::format_number;
+use crate::router::{Page, Router, UrlOption};
+use crate::state::{ViewContent, ViewHandle, use_view};
 use crate::text;
-use crate::ui::empty::{no_match, waiting};
-use crate::ui::field::{FilterField, segments};
-use crate::ui::part::part;
-use crate::ui::virtual_rows::{ListHandle, ListKind, cut, virtual_rows};
 
-/// Rows that a list asks for at first, and the most that it ever asks for.
-pub(super) const FIRST_ROWS: u32 = 200;
-pub(super) const MOST_ROWS: u32 = View::MAX_ROWS;
+pub(crate) const FIRST_ROWS: u32 = 200;
+pub(crate) const MAX_ROWS: u32 = View::MAX_ROWS;
 
-/// The keys of the rows that came, and how many there are in all.
-type Rows = (Vec<String>, u32);
+/// The current data of a row. A row that leaves the list keeps its last data.
+pub(crate) type Row<T> = Memo<Option<T>>;
 
-/// What a list is of.
-pub(super) struct Listing {
-    /// The class of its rows.
-    pub(super) class: &'static str,
-    /// Its title.
-    pub(super) title: &'static str,
-    /// What the filter says while it is empty, and its name.
-    pub(super) filter: (&'static str, &'static str),
-    /// What came of it.
-    pub(super) rows: fn(&Content) -> Option<Rows>,
-    /// The row of the column heads.
-    pub(super) head: fn() -> AnyView,
-    /// Why there is none at all.
-    pub(super) none: fn() -> AnyView,
+/// Its cells read `R`: a row that never changes, or a signal.
+pub(crate) struct Column<R: 'static> {
+    /// With `fill` the column takes a share of the remaining width. `lists.css` has special widths.
+    class: &'static str,
+    title: &'static str,
+    hint: Option<&'static str>,
+    is_title_visible: bool,
+    /// Before and after the value on narrow screens, which show no titles.
+    narrow_labels: (&'static str, &'static str),
+    cell: fn(R) -> AnyView,
 }
 
-/// The rows that a list follows.
+impl<R> Column<R> {
+    pub(crate) const fn new(class: &'static str, title: &'static str, cell: fn(R) -> AnyView) -> Self {
+        Self { class, title, hint: None, is_title_visible: true, narrow_labels: ("", ""), cell }
+    }
+
+    /// The title is only for screen readers.
+    pub(crate) const fn untitled(class: &'static str, title: &'static str, cell: fn(R) -> AnyView) -> Self {
+        Self { is_title_visible: false, ..Self::new(class, title, cell) }
+    }
+
+    pub(crate) const fn hint(self, hint: &'static str) -> Self {
+        Self { hint: Some(hint), ..self }
+    }
+
+    pub(crate) const fn narrow(self, before: &'static str, after: &'static str) -> Self {
+        Self { narrow_labels: (before, after), ..self }
+    }
+}
+
+/// `C` is the content of its view.
+pub(crate) struct List<C, T: Send + Sync + 'static> {
+    pub(crate) class: &'static str,
+    pub(crate) title: &'static str,
+    pub(crate) row_testid: &'static str,
+    /// Placeholder and label of the filter.
+    pub(crate) filter: (&'static str, &'static str),
+    pub(crate) columns: &'static [Column<Row<T>>],
+    /// The keys of the loaded rows and the total number of rows.
+    pub(crate) keys: fn(&C) -> (Vec<String>, u32),
+    pub(crate) find: fn(&C, &str) -> Option<T>,
+    /// The page of the row with a key.
+    pub(crate) page: fn(String) -> Page,
+    pub(crate) row_class: fn(&T) -> &'static str,
+    pub(crate) empty_state: fn() -> AnyView,
+}
+
 #[derive(Clone, Copy)]
-pub(super) struct Followed {
-    /// What came.
-    pub(super) feed: Feed,
+pub(crate) struct ListData {
+    pub(crate) view: ViewHandle,
     limit: RwSignal<u32>,
     query: Memo<String>,
 }
 
-/// Follows the view that is made of the filter and a number of rows.
-pub(super) fn follow(view: impl Fn(String, u32) -> View + Send + Sync + 'static) -> Followed {
-    let address = expect_context::<Address>();
+pub(crate) fn use_list(view: impl Fn(String, u32) -> View + Send + Sync + 'static) -> ListData {
+    let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);
-    let query = Memo::new(move |_| address.query("q").trim().to_owned());
-    let feed = use_view(move || Some((address.cluster(), view(query.get(), limit.get()))));
-    Followed { feed, limit, query }
+    let query = Memo::new(move |_| router.query("q").trim().to_owned());
+    let view = use_view(move || Some((router.cluster(), view(query.get(), limit.get()))));
+    ListData { view, limit, query }
 }
 
-/// The page of a list; `tools` stand before the filter, `notes` below it.
-pub(super) fn page(
-    listing: Listing,
-    followed: Followed,
-    row: impl Fn(String, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
+/// `tools` are placed before the filter, `notes` below it. `detail` is the page of the selected row.
+pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + Sync + 'static>(
+    list: List<C, T>,
+    data: ListData,
     tools: AnyView,
     notes: AnyView,
+    detail: fn(String) -> AnyView,
 ) -> AnyView {
-    let Followed { feed, limit, query } = followed;
-    let Listing { class, title, filter, rows, head, none } = listing;
-    let rows = Memo::new(move |_| feed.with(|content| content.and_then(rows)));
-    let keys =
-        Memo::new(move |_| rows.with(|rows| rows.as_ref().map(|(keys, _)| keys.clone()).unwrap_or_default()));
-    let total = Memo::new(move |_| rows.with(|rows| rows.as_ref().map(|(_, total)| *total)));
-    let ready = Memo::new(move |_| feed.is_ready());
+    let router = expect_context::<Router>();
+    let ListData { view, limit, query } = data;
+    let List { class, title, filter, columns, keys, empty_state, .. } = list;
+    let loaded = Memo::new(move |_| view.read(keys));
+    let keys = Memo::new(move |_| loaded.read().as_ref().map(|(keys, _)| keys.clone()).unwrap_or_default());
+    let total = Memo::new(move |_| loaded.read().as_ref().map(|(_, total)| *total));
+    let ready = Memo::new(move |_| view.is_ready());
     let handle = ListHandle::new();
-    // More rows of the same are still the same list.
-    let source = move || feed.source().map(|(cluster, view)| (cluster, view.limited(0)));
-    let ordered = handle.hold(keys, source);
-    let count = Memo::new(move |_| ordered.with(|order| order.keys.len()));
-    grow(limit, move || handle.range.get().end, move || (keys.with(Vec::len), total.get().unwrap_or(0)));
-    let kind = ListKind { role: "grid", class, label: title, one_line: false };
-    // Whether there are rows at all decides what is drawn; how many does not.
-    let state = Memo::new(move |_| (ready.get(), total.get() == Some(0), query.with(String::is_empty)));
-    let list = move || match state.get() {
-        (true, true, true) => none(),
-        (true, true, false) => no_match("q"),
-        (true, false, _) => {
-            let slice = move |range| ordered.with(|order| cut(&order.keys, range));
-            untrack(|| virtual_rows(handle, kind, head(), count, slice, row.clone()).into_any())
+    // A different limit does not change the list.
+    let source = move || view.source().map(|(cluster, view)| (cluster, view.with_limit(0)));
+    let ordered = handle.stable_order(keys, source);
+    let count = Memo::new(move |_| ordered.read().keys.len());
+    load_more_rows(
+        limit,
+        move || handle.range.get().end,
+        move || (keys.with(Vec::len), total.get().unwrap_or(0)),
+    );
+    let selected = Memo::new(move |_| {
+        router.route().and_then(|route| route.page.parameter().map(|(_, value)| value.to_owned()))
+    });
+    let row = {
+        let (find, page, row_class, testid) = (list.find, list.page, list.row_class, list.row_testid);
+        move |key: String, index: Signal<usize>| {
+            let wanted = key.clone();
+            let row = latest(move || view.read(|content: &C| find(content, &wanted)).flatten());
+            let page = page(key.clone());
+            let (path, session) = match &page {
+                Page::Session(id) => (None, Some(id.clone())),
+                _ => (Some(key.clone()), None),
+            };
+            let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
+            let class = move || {
+                let class = row.read().as_ref().map_or("", row_class);
+                if is_selected.get() { format!("row chosen {class}") } else { format!("row {class}") }
+            };
+            let open = StoredValue::new(page);
+            let open = move || router.open_beside(open.get_value());
+            view! {
+                <div
+                    {..row_attributes(testid, index, open)}
+                    class=class
+                    data-path=path
+                    data-session=session
+                    aria-selected=move || is_selected.get().to_string()
+                >
+                    {cells(columns, row)}
+                </div>
+            }
+            .into_any()
         }
-        (false, ..) => untrack(|| waiting(feed, 12)),
     };
-    let number = move || total.get().filter(|_| ready.get()).map(|total| grouped(u64::from(total)));
-    let cut_off = move || {
-        let (shown, total) = (keys.with(Vec::len), total.get().unwrap_or(0));
-        (shown == MOST_ROWS as usize && total as usize > shown)
-            .then(|| view! { <p class="footnote">{text::shown_of(shown, total)}</p> })
+    let kind = ListKind { role: "grid", class, label: title, one_line: false };
+    // Redraw the list only when this changes, not for each row.
+    let state = Memo::new(move |_| (ready.get(), total.get() == Some(0), query.with(String::is_empty)));
+    let rows = move || match state.get() {
+        (true, true, true) => empty_state(),
+        (true, true, false) => no_matches("q"),
+        (true, false, _) => {
+            let slice = move |range| ordered.with(|order| slice_rows(&order.keys, range));
+            untrack(|| virtual_rows(handle, kind, column_titles(columns), count, slice, row).into_any())
+        }
+        (false, ..) => untrack(|| loading_state(view, 12)),
     };
+    let number = move || total.get().filter(|_| ready.get()).map(|total| format_number(u64::from(total)));
+    let truncated = move || truncated_note(keys.with(Vec::len), total.get().unwrap_or(0));
     view! {
-        <section class="page" aria-label=title>
-            <header class="page-head">
-                <h1>{title} <span class="count num">{part(number)}</span></h1>
-                <span class="spring"></span>
-                {tools}
-                <FilterField hint=filter.0 label=filter.1/>
-                {notes}
-            </header>
-            {part(list)}
-            {part(cut_off)}
-        </section>
+        <div class="split" class:open=move || selected.with(Option::is_some)>
+            <section class="page" aria-label=title>
+                <header class="page-head">
+                    <h1>{title} <span class="count num">{dynamic(number)}</span></h1>
+                    <span class="spacer"></span>
+                    {tools}
+                    <FilterField hint=filter.0 label=filter.1/>
+                    {notes}
+                </header>
+                {dynamic(rows)}
+                {dynamic(truncated)}
+            </section>
+            {dynamic(move || selected.get().map(detail))}
+        </div>
     }
     .into_any()
 }
 
-/// Asks for more rows when the end of those that came is near.
-pub(super) fn grow(
+/// The head of a page beside a list.
+pub(crate) fn detail_head(
+    title: impl IntoView + 'static,
+    buttons: impl IntoView + 'static,
+    facts: impl IntoView + 'static,
+) -> AnyView {
+    let router = expect_context::<Router>();
+    let list_url = move || router.route().map(|route| route.list().href());
+    view! {
+        <header class="page-head">
+            <a class="back-link icon-button" href=list_url aria-label="Back to the list">{icon(Icon::BACK)}</a>
+            {title}
+            <span class="spacer"></span>
+            {buttons}
+            <button
+                type="button"
+                class="icon-button"
+                aria-label="Close"
+                title="Close"
+                data-key="Escape"
+                on:click=move |_| router.close_beside()
+            >
+                {icon(Icon::CLOSE)}
+            </button>
+            <p class="dots soft">{facts}</p>
+        </header>
+    }
+    .into_any()
+}
+
+pub(crate) fn column_titles<R>(columns: &[Column<R>]) -> AnyView {
+    let title = |column: &Column<R>| {
+        let hidden = if column.is_title_visible { "" } else { "hidden-label" };
+        view! {
+            <span class=column.class role="columnheader" title=column.hint>
+                <span class=hidden>{column.title}</span>
+            </span>
+        }
+    };
+    view! { <div class="row head" role="row" aria-rowindex="1">{columns.iter().map(title).collect_view()}</div> }
+        .into_any()
+}
+
+pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {
+    let label = |label: &'static str| {
+        (!label.is_empty()).then(|| view! { <span class="only-narrow quiet">{label}</span> })
+    };
+    let cell = |column: &Column<R>| {
+        let (before, after) = column.narrow_labels;
+        let value = (column.cell)(row.clone());
+        view! { <span class=column.class role="gridcell">{label(before)} {value} {label(after)}</span> }
+            .into_any()
+    };
+    columns.iter().map(cell).collect()
+}
+
+/// For a row that is opened by a click or Enter. Links in the row have their own target.
+pub(crate) fn row_attributes(
+    testid: &'static str,
+    index: Signal<usize>,
+    open: impl Fn() + Clone + 'static,
+) -> impl Attribute {
+    let open_by_key = open.clone();
+    view! {
+        <{..}
+            role="row"
+            tabindex="0"
+            data-row=""
+            data-testid=testid
+            aria-rowindex=move || (index.get() + 2).to_string()
+            on:click=move |event: web_sys::MouseEvent| {
+                if !is_on_link(&event) {
+                    open();
+                }
+            }
+            on:keydown=move |event: web_sys::KeyboardEvent| {
+                if event.key() == "Enter" && !is_on_link(&event) {
+                    open_by_key();
+                }
+            }
+        />
+    }
+}
+
+fn is_on_link(event: &web_sys::Event) -> bool {
+    let element = event.target().and_then(|target| target.dyn_into::<web_sys::Element>().ok());
+    element.is_some_and(|element| element.closest("a").ok().flatten().is_some())
+}
+
+/// Shown below a list that has more rows than the server sends.
+pub(crate) fn truncated_note(shown: usize, total: u32) -> Option<AnyView> {
+    (shown == MAX_ROWS as usize && total > MAX_ROWS)
+        .then(|| view! { <p class="footnote">{text::shown_of(shown, total)}</p> }.into_any())
+}
+
+pub(crate) fn load_more_rows(
     limit: RwSignal<u32>,
     end: impl Fn() -> usize + 'static,
     count: impl Fn() -> (usize, u32) + 'static,
 ) {
     Effect::new(move || {
         let (rows, total) = count();
-        let asked = limit.get_untracked();
-        if rows as u32 == asked && total > asked && end() + 50 > rows && asked < MOST_ROWS {
-            limit.set((asked * 3).min(MOST_ROWS));
+        let limit_before = limit.get_untracked();
+        if rows as u32 == limit_before && total > limit_before && end() + 50 > rows && limit_before < MAX_ROWS
+        {
+            limit.set((limit_before * 3).min(MAX_ROWS));
         }
     });
 }
 
-/// The order that the address names, of several: each with its name there and its words. The first needs no name.
-pub(super) fn order<T, const N: usize>(
-    orders: &'static [(T, &'static str, &'static str); N],
-) -> (Memo<T>, AnyView)
+/// The sort order, taken from the URL, and its control.
+pub(crate) fn sort_control<T, const N: usize>(orders: &'static [UrlOption<T>; N]) -> (Memo<T>, AnyView)
 where
     T: Copy + PartialEq + Send + Sync + 'static,
 {
-    let address = expect_context::<Address>();
-    let order = Memo::new(move |_| {
-        let name = address.query("sort");
-        orders.iter().find(|(_, known, _)| *known == name).unwrap_or(&orders[0]).0
-    });
-    let choose = move |chosen: T| {
-        let name = orders.iter().find(|(order, ..)| *order == chosen).map_or("", |(_, name, _)| *name);
-        address.set_query("sort", name);
-    };
-    let options = orders.iter().map(|(order, _, words)| (*order, *words)).collect();
-    (order, segments(text::SORT, options, move || order.get(), choose).into_any())
-}
-
-/// What a row shows: what is found for it now. A row that leaves the list keeps what it showed until it is gone.
-pub(super) fn shown<T>(
-    feed: Feed,
-    find: impl Fn(&Content) -> Option<T> + Send + Sync + 'static,
-) -> Memo<Option<T>>
-where
-    T: Clone + PartialEq + Send + Sync + 'static,
-{
-    Memo::new(move |before: Option<&Option<T>>| {
-        feed.with(|content| content.and_then(&find)).or_else(|| before.cloned().flatten())
-    })
-}
-
-/// What opens a row beside the list, and whether it is open.
-pub(super) fn opening(
-    page: Page,
-    key: String,
-    chosen: Memo<Option<String>>,
-) -> (impl Fn() + Clone + 'static, Memo<bool>) {
-    let address = expect_context::<Address>();
-    let open = move || {
-        if let Some(place) = beside(address, page.clone()) {
-            address.go(place);
-        }
-    };
-    (open, Memo::new(move |_| chosen.with(|chosen| chosen.as_deref() == Some(&key))))
+    let router = expect_context::<Router>();
+    let order = Memo::new(move |_| router.option("sort", orders));
+    (order, option_control("Sort by", "sort", orders))
 }

@@ -1,197 +1,128 @@
-//! All locks, those that block the most first.
+//! The list of locks.
 
 use std::collections::HashSet;
 
 use leptos::prelude::*;
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::{Content, Lock, SessionId, View};
+use zooscope_protocol::view::{LockList, WaitGraph};
+use zooscope_protocol::{Lock, SessionId, View};
 
-use super::list::{self, Listing};
-use super::{HELD_LONG, WAITING_LONG, lasting, short_recipe, who};
-use crate::address::Address;
-use crate::duration::{Level, UNKNOWN, grouped};
-use crate::live::{Feed, use_view};
-use crate::route::Page;
+use crate::components::{
+    Icon, RELEASE, dynamic, elapsed_with_level, highlighted, level_mark, nothing_detected, path_text,
+    release_lock, text_of, worst_level,
+};
+use crate::format::{Level, UNKNOWN, format_number, member_name, recipe_summary};
+use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
+use crate::pages::lock::lock_page;
+use crate::pages::{HELD_LONG, WAITING_LONG, lock_duration_level};
+use crate::router::{Page, Router};
+use crate::state::use_view;
 use crate::text;
-use crate::ui::action::{RELEASE, release_lock};
-use crate::ui::badge;
-use crate::ui::duration::since_at;
-use crate::ui::empty::empty_with;
-use crate::ui::glow::glow;
-use crate::ui::icon::Icon;
-use crate::ui::part::part;
-use crate::ui::path::path_text;
 
 const SORTS: [(LockSort, &str, &str); 4] = [
-    (LockSort::Blocked, "", text::SORT_BLOCKED),
-    (LockSort::Held, "held", text::SORT_HELD),
-    (LockSort::Waiting, "waiting", text::SORT_WAITING),
-    (LockSort::Path, "path", text::SORT_PATH),
+    (LockSort::Blocked, "", "Most blocked"),
+    (LockSort::Held, "held", "Held longest"),
+    (LockSort::Waiting, "waiting", "Waiting longest"),
+    (LockSort::Path, "path", "Path"),
 ];
 
-/// The list, with one lock beside it when one is chosen.
+const COLUMNS: &[Column<Row<Lock>>] = &[
+    Column::untitled("c-sev", "Findings", |lock| {
+        let level = move || lock.read().as_ref().map_or(Level::Ok, |lock| worst_level(&lock.findings));
+        dynamic(move || level_mark(level())).into_any()
+    }),
+    Column::new("c-path mono", "Path", |lock| {
+        let path = lock.read_untracked().as_ref().map(|lock| lock.path.to_string());
+        let RootBlockers(roots) = expect_context();
+        let is_root_blocker = move |lock: &Lock| {
+            let mut sessions = lock.holders.iter().filter_map(|holder| holder.session);
+            lock.blocked > 0 && roots.with(|roots| sessions.any(|session| roots.contains(&session)))
+        };
+        let badge = move || {
+            lock.read()
+                .as_ref()
+                .is_some_and(is_root_blocker)
+                .then(|| view! { <span class="root-badge" title=text::ROOT_BLOCKER_HINT>"Root"</span> })
+        };
+        view! { {path_text(&path.unwrap_or_default())} {dynamic(badge)} }.into_any()
+    }),
+    Column::new("c-recipe soft fill", "Recipe", |lock| {
+        let names = text_of(lock, |lock| lock.recipe.to_string());
+        view! { <span title=names>{text_of(lock, |lock| recipe_summary(&lock.recipe))}</span> }.into_any()
+    }),
+    Column::new("c-holder fill", "Holder", |lock| highlighted(text_of(lock, holder_names)).into_any()),
+    Column::new("c-held right", "Held", |lock: Row<Lock>| {
+        let since = move || lock.read().as_ref()?.held_since;
+        elapsed_with_level(since, move || lock_duration_level(lock, HELD_LONG)).into_any()
+    })
+    .narrow("held for ", ""),
+    Column::new("c-waiters right num", "Waiters", |lock: Row<Lock>| {
+        highlighted(text_of(lock, |lock| format_number(u64::from(lock.blocked)))).into_any()
+    })
+    .narrow("", " waiting"),
+    Column::new("c-behind right num strong", "Blocked", |lock: Row<Lock>| {
+        highlighted(text_of(lock, |lock| format_number(u64::from(lock.behind)))).into_any()
+    })
+    .hint(text::BEHIND_HINT),
+    Column::new("c-wait right", "Longest wait", |lock: Row<Lock>| {
+        let since = move || lock.read().as_ref()?.waiting_since;
+        elapsed_with_level(since, move || lock_duration_level(lock, WAITING_LONG)).into_any()
+    })
+    .narrow("longest ", ""),
+    Column::new("c-next soft fill", "Next in line", |lock| {
+        let next = |lock: &Lock| lock.waiters.first().map_or_else(|| UNKNOWN.to_owned(), member_name);
+        highlighted(text_of(lock, next)).into_any()
+    }),
+    Column::untitled("c-action", "Action", |lock| {
+        let holder = Memo::new(move |_| lock.read().as_ref()?.holders.first().cloned());
+        release_lock(RELEASE, lock, holder)
+    }),
+];
+
+/// Sessions that block others and wait for no lock.
+#[derive(Clone, Copy)]
+struct RootBlockers(Memo<HashSet<SessionId>>);
+
 #[component]
 pub(crate) fn Locks() -> impl IntoView {
-    let address = expect_context::<Address>();
-    let chosen = Memo::new(move |_| match address.place()?.page {
-        Page::Lock(path) => Some(path),
-        _ => None,
-    });
-    view! {
-        <div class="split" class:open=move || chosen.get().is_some()>
-            <List chosen/>
-            {part(move || chosen.get().map(|path| view! { <super::lock::LockPage path/> }))}
-        </div>
-    }
-}
-
-#[component]
-fn List(chosen: Memo<Option<String>>) -> impl IntoView {
-    let address = expect_context::<Address>();
-    let (sort, orders) = list::order(&SORTS);
-    let followed = list::follow(move |query, limit| View::Locks { query, sort: sort.get(), limit });
-    let feed = followed.feed;
-    // Who waits for nobody is told by the graph, which is asked for only while somebody waits at all.
+    let router = expect_context::<Router>();
+    let (sort, sort_options) = sort_control(&SORTS);
+    let data = use_list(move |query, limit| View::Locks { query, sort: sort.get(), limit });
+    // Root blockers come from the wait graph. Subscribe only if any client waits.
     let contended = Memo::new(move |_| {
-        feed.with(|content| match content {
-            Some(Content::Locks(list)) => list.rows.iter().any(|lock| lock.blocked > 0),
-            _ => false,
-        })
+        data.view.read(|list: &LockList| list.rows.iter().any(|lock| lock.blocked > 0)) == Some(true)
     });
-    let waits = use_view(move || contended.get().then(|| (address.cluster(), View::Waits)));
-    let roots = Memo::new(move |_| {
-        waits.with(|content| match content {
-            Some(Content::Waits(graph)) => {
-                graph.sessions.iter().filter(|node| node.root).map(|node| node.session).collect()
-            }
-            _ => HashSet::new(),
-        })
-    });
-    let listing = Listing {
+    let waits = use_view(move || contended.get().then(|| (router.cluster(), View::Waits)));
+    provide_context(RootBlockers(Memo::new(move |_| {
+        let roots = |graph: &WaitGraph| {
+            graph.sessions.iter().filter(|node| node.root).map(|node| node.session).collect()
+        };
+        waits.read(roots).unwrap_or_default()
+    })));
+    let list = List {
         class: "t-locks",
-        title: text::LOCKS,
-        filter: (text::FILTER_LOCKS, text::FILTER_LOCKS_LABEL),
-        rows: |content| match content {
-            Content::Locks(list) => {
-                Some((list.rows.iter().map(|lock| lock.path.to_string()).collect(), list.total))
-            }
-            _ => None,
+        title: "Locks",
+        row_testid: "lock-row",
+        filter: ("path, holder or session", "Filter locks by path, holder or session"),
+        columns: COLUMNS,
+        keys: |list: &LockList| (list.rows.iter().map(|lock| lock.path.to_string()).collect(), list.total),
+        find: |list, path| list.rows.iter().find(|lock| lock.path.as_str() == path).cloned(),
+        page: Page::Lock,
+        row_class: |lock| match (lock.held_since, lock.blocked) {
+            (None, 0) => "free uncontended",
+            (Some(_), 0) => "uncontended",
+            (None, _) => "free",
+            (Some(_), _) => "",
         },
-        head,
-        none: || {
-            let (title, body) = (text::NO_LOCKS_TITLE, text::NO_LOCKS_BODY);
-            empty_with(Icon::Lock, title, body, Page::Recipes, text::DECLARE_LINK)
-        },
+        empty_state: || nothing_detected(Icon::LOCK, "No locks in use", text::NO_LOCKS_BODY),
     };
-    let row = move |path: String, place: Signal<usize>| row(feed, path, place, chosen, roots);
-    list::page(listing, followed, row, orders, ().into_any())
+    list_page(list, data, sort_options, ().into_any(), lock_page)
 }
 
-fn head() -> AnyView {
-    view! {
-        <div class="row head" role="row" aria-rowindex="1">
-            <span class="c-sev" role="columnheader"><span class="hidden-label">{text::FINDINGS}</span></span>
-            <span class="c-path" role="columnheader">{text::PATH}</span>
-            <span class="c-recipe" role="columnheader">{text::RECIPE}</span>
-            <span class="c-holder" role="columnheader">{text::HOLDER_COLUMN}</span>
-            <span class="c-held right" role="columnheader">{text::HELD}</span>
-            <span class="c-waiters right" role="columnheader">{text::WAITERS}</span>
-            <span class="c-behind right" role="columnheader" title=text::BEHIND_HINT>{text::BLOCKED_ALL}</span>
-            <span class="c-wait right" role="columnheader">{text::LONGEST_WAIT}</span>
-            <span class="c-next" role="columnheader">{text::NEXT_IN_LINE}</span>
-            <span class="c-action" role="columnheader"><span class="hidden-label">{text::ACTION}</span></span>
-        </div>
-    }
-    .into_any()
-}
-
-fn row(
-    feed: Feed,
-    path: String,
-    place: Signal<usize>,
-    chosen: Memo<Option<String>>,
-    roots: Memo<HashSet<SessionId>>,
-) -> AnyView {
-    let at = path.clone();
-    let lock = list::shown(feed, move |content| match content {
-        Content::Locks(list) => list.rows.iter().find(|lock| lock.path.as_str() == at).cloned(),
-        _ => None,
-    });
-    let read = move |what: fn(&Lock) -> String| {
-        Signal::derive(move || lock.with(|lock| lock.as_ref().map(what).unwrap_or_default()))
-    };
-    let holder = Memo::new(move |_| lock.with(|lock| lock.as_ref()?.holders.first().cloned()));
-    let (open, is_chosen) = list::opening(Page::Lock(path.clone()), path.clone(), chosen);
-    let open_by_key = open.clone();
-    // The one to begin with: others wait for its holder, and it waits for nobody.
-    let is_head = Memo::new(move |_| {
-        lock.with(|lock| {
-            let Some(lock) = lock.as_ref().filter(|lock| lock.blocked > 0) else { return false };
-            roots.with(|roots| {
-                lock.holders
-                    .iter()
-                    .filter_map(|holder| holder.session)
-                    .any(|session| roots.contains(&session))
-            })
-        })
-    });
-    let idle = Memo::new(move |_| lock.with(|lock| lock.as_ref().is_none_or(|lock| lock.blocked == 0)));
-    let head_badge = move || {
-        is_head.get().then(|| view! { <span class="root-badge" title=text::HEAD_HINT>{text::HEAD}</span> })
-    };
-    view! {
-        <div
-            class="row"
-            class:chosen=is_chosen
-            role="row"
-            tabindex="0"
-            data-row=""
-            data-testid="lock-row"
-            data-path=path.clone()
-            aria-rowindex=move || (place.get() + 2).to_string()
-            aria-selected=move || is_chosen.get().to_string()
-            on:click=move |_| open()
-            on:keydown=move |event| {
-                if event.key() == "Enter" {
-                    open_by_key();
-                }
-            }
-        >
-            <span class="c-sev" role="gridcell">
-                {part(move || lock.with(|lock| badge::mark(lock.as_ref().map_or(Level::Ok, |lock| badge::worst(&lock.findings)))))}
-            </span>
-            <span class="c-path mono" role="gridcell">{path_text(&path)} {part(head_badge)}</span>
-            <span class="c-recipe soft" role="gridcell" title=read(|lock| lock.recipe.to_string())>
-                {read(|lock| short_recipe(&lock.recipe))}
-            </span>
-            <span class="c-holder" role="gridcell">{glow(read(holders))}</span>
-            <span class="c-held right" class:idle=move || lock.with(|lock| lock.as_ref().is_none_or(|lock| lock.held_since.is_none())) role="gridcell">
-                <span class="only-narrow quiet">{text::HELD_FOR} " "</span>
-                {since_at(move || lock.with(|lock| lock.as_ref()?.held_since), move || lasting(lock, HELD_LONG))}
-            </span>
-            <span class="c-waiters right num" class:idle=idle role="gridcell">
-                {glow(read(|lock| grouped(u64::from(lock.blocked))))}
-                <span class="only-narrow quiet">" " {text::WAITING_WORD}</span>
-            </span>
-            <span class="c-behind right num strong" role="gridcell">{glow(read(|lock| grouped(u64::from(lock.behind))))}</span>
-            <span class="c-wait right" class:idle=idle role="gridcell">
-                <span class="only-narrow quiet">{text::LONGEST} " "</span>
-                {since_at(move || lock.with(|lock| lock.as_ref()?.waiting_since), move || lasting(lock, WAITING_LONG))}
-            </span>
-            <span class="c-next soft" role="gridcell">
-                {glow(read(|lock| lock.waiters.first().map_or_else(|| UNKNOWN.to_owned(), who)))}
-            </span>
-            <span class="c-action" role="gridcell">{release_lock(RELEASE, lock, holder)}</span>
-        </div>
-    }
-    .into_any()
-}
-
-/// Who holds, in a cell.
-pub(super) fn holders(lock: &Lock) -> String {
+pub(crate) fn holder_names(lock: &Lock) -> String {
     match lock.holders.as_slice() {
-        [] => text::FREE.to_owned(),
-        [one] if lock.held_by <= 1 => who(one),
-        [first, ..] => format!("{} {}", who(first), text::and_more(lock.held_by.saturating_sub(1))),
+        [] => "free".to_owned(),
+        [one] if lock.held_by <= 1 => member_name(one),
+        [first, ..] => format!("{} {}", member_name(first), text::and_more(lock.held_by.saturating_sub(1))),
     }
 }

@@ -1,223 +1,160 @@
-//! One znode: its data, its stat in words, who may do what with it, and what it is a part of.
+//! One znode: its data, stat and ACL, and the lock or queue it belongs to.
+
+mod acl;
+mod data;
+mod editor;
+mod export;
+mod values;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::{Content, Item, Node, Stat, Timestamp, View, ZnodePath};
+use zooscope_protocol::{Node, Stat, Timestamp, View, ZnodePath, Zxid};
 
-use super::data::data;
-use super::recent;
-use crate::address::Address;
-use crate::api::{self, Failure};
-use crate::duration::{self, grouped, size};
-use crate::live::use_view;
-use crate::route::Page;
-use crate::text;
-use crate::time::zone;
-use crate::ui::copy::{CopyButton, copies};
-use crate::ui::duration::since;
-use crate::ui::empty::{empty, notice, waiting};
-use crate::ui::icon::{Icon, icon};
-use crate::ui::part::part;
-use crate::ui::path::path_links;
+pub(crate) use self::acl::access_list;
+pub(crate) use self::data::data_view;
+pub(crate) use self::export::export_dialog;
 
-/// The panel of the znode at `path`. The stream tells when it changes; its whole data and its ACL are then fetched.
+use crate::api::ApiError;
+use crate::components::{
+    CopyButton, Icon, command_line_copies, dynamic, elapsed, empty_state, error_state, icon, loading_state,
+    path_links, section,
+};
+use crate::format::{format_number, format_size, format_timestamp};
+use crate::pages::events;
+use crate::pages::node::editor::{Editor, edit_button, editor_section};
+use crate::pages::tree::{children_table, znode_menu_button};
+use crate::router::{Page, Router};
+use crate::state::{use_view, utc_offset_minutes};
+use crate::{api, text};
+
+/// The stream reports changes. The full data and the ACL are then fetched.
 #[component]
 pub(crate) fn NodePanel(path: String) -> impl IntoView {
-    let address = expect_context::<Address>();
+    let router = expect_context::<Router>();
     let Ok(znode) = ZnodePath::parse(&path) else {
-        return notice(text::NO_NODE_TITLE, text::NO_PLACE_BODY);
+        return error_state("Znode not found", "There is no page at this address.");
     };
-    let asked = znode.clone();
-    let feed = use_view(move || Some((address.cluster(), View::Node { path: asked.clone() })));
-    let live = Memo::new(move |_| {
-        feed.with(|content| match content {
-            Some(Content::Node(node)) => Some(node.as_deref().cloned()),
-            _ => None,
-        })
-    });
-    let whole = RwSignal::new(None::<Result<Node, Failure>>);
-    // What of a stat changes with the data or the ACL; children come and go without a fetch.
+    let subscribed_path = znode.clone();
+    let view = use_view(move || Some((router.cluster(), View::Node { path: subscribed_path.clone() })));
+    let node = Memo::new(move |_| view.read(|node: &Option<Box<Node>>| node.as_deref().cloned()).flatten());
+    let fetched = RwSignal::new(None::<Result<Node, ApiError>>);
+    let max_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
+    // Fields that change with the data or the ACL, but not with the children.
     let version = Memo::new(move |_| {
-        live.with(|node| {
-            node.as_ref()?.as_ref().map(|node| (node.stat.czxid, node.stat.mzxid, node.stat.aversion))
-        })
+        node.read().as_ref().map(|node| (node.stat.czxid, node.stat.mzxid, node.stat.aversion))
     });
-    let at = path.clone();
+    let node_path = path.clone();
     Effect::new(move || {
         if version.get().is_none() {
-            whole.set(None);
+            fetched.set(None);
             return;
         }
-        let (Some(here), at) = (address.here(), at.clone()) else { return };
+        let requested = max_bytes.get();
+        let (Some(route), node_path) = (router.route_untracked(), node_path.clone()) else { return };
         spawn_local(async move {
-            let answer = api::node(&here.cluster, &at).await;
-            let _ = whole.try_set(Some(answer));
+            let response = api::node(&route.cluster, &node_path, requested).await;
+            // A later request for more data may be answered first.
+            if max_bytes.try_get_untracked() == Some(requested) {
+                fetched.set(Some(response));
+            }
         });
     });
-    let state =
-        Memo::new(move |_| live.with(|node| node.as_ref().map(Option::is_some)).filter(|_| feed.is_ready()));
-    let stat = Memo::new(move |_| live.with(|node| node.as_ref()?.as_ref().map(|node| node.stat)));
+    let state = Memo::new(move |_| view.is_ready().then(|| node.read().is_some()));
+    let stat = Memo::new(move |_| node.read().as_ref().map(|node| node.stat));
+    let (exported_path, directory) = (znode.clone(), znode.clone());
+    let export =
+        move || state.get().filter(|exists| *exists).map(|_| export::export_button(exported_path.clone()));
+    let editor = Editor::new(fetched);
+    let is_deleted = Signal::derive(move || state.get() == Some(false));
+    let load_rest = Callback::new(move |()| max_bytes.set(api::MAX_DATA_BYTES));
     let body = move || match state.get() {
-        None => waiting(feed, 8),
-        Some(false) => empty(Icon::Tree, text::NO_NODE_TITLE, text::NO_NODE_BODY),
+        None => loading_state(view, 8),
+        Some(false) => empty_state(Icon::TREE, "Znode not found", text::NO_NODE_BODY),
         Some(true) => view! {
-            {about(live)}
-            {contents(live, whole)}
-            <section class="section">
-                <header class="section-head"><h2>{text::STAT}</h2></header>
-                {part(move || stat.get().map(|stat| stat_table(&stat)))}
-            </section>
-            {access(whole)}
+            {recognised_links(node)}
+            {children_table(directory.clone())}
+            {data::data_section(node, fetched, load_rest, edit_button(editor, load_rest))}
+            {section("Stat", (), dynamic(move || stat.get().map(|stat| stat_table(&stat))))}
+            {acl::acl_section(fetched)}
         }
         .into_any(),
     };
     view! {
         <header class="page-head">
-            <a class="back-link icon-button" href=move || address.href(Page::Tree(None)) aria-label=text::BACK>{icon(Icon::Back)}</a>
+            <a class="back-link icon-button" href=move || router.route().map(|route| route.list().href()) aria-label="Back to the list">{icon(Icon::BACK)}</a>
             <h1 class="path-title">{path_links(&path)}</h1>
+            <span class="spacer"></span>
+            {dynamic(export)}
+            {znode_menu_button(&path)}
         </header>
         <div class="body" data-testid="node-panel">
-            {copies(&path)}
-            {part(body)}
-            {recent::recent(text::RECENT, znode, 8)}
+            {command_line_copies(&path)}
+            {editor_section(editor, is_deleted)}
+            {dynamic(body)}
+            {values::values_section(znode.clone(), fetched, is_deleted)}
+            {events::recent_events("Recent events", znode, 8)}
         </div>
     }
     .into_any()
 }
 
-/// What it is and what it belongs to.
-fn about(live: Memo<Option<Option<Node>>>) -> impl IntoView {
-    let address = expect_context::<Address>();
+fn recognised_links(node: Memo<Option<Node>>) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let page = |path: &ZnodePath, is_queue: bool| {
+        if is_queue { Page::Queue(path.to_string()) } else { Page::Lock(path.to_string()) }
+    };
     move || {
-        live.with(|node| {
-            let node = node.as_ref()?.as_ref()?;
-            let path = node.path.to_string();
-            let own = node.recipe.as_ref().map(|recipe| {
-                let words = text::recognised_as(&recipe.to_string());
-                let is_queue = node.part_of.as_ref().is_some_and(|part| part.queue && part.path == node.path);
-                let page = if is_queue { Page::Queue(path.clone()) } else { Page::Lock(path.clone()) };
-                view! { <p><a class="link" href=address.href(page)>{words}</a></p> }
-            });
-            let whole = node.part_of.as_ref().filter(|part| part.path != node.path).map(|part| {
-                let at = part.path.to_string();
-                let page = if part.queue { Page::Queue(at.clone()) } else { Page::Lock(at.clone()) };
-                view! {
-                    <p class="soft">
-                        {text::part_of(part.queue)} " " <a class="link mono" href=address.href(page)>{at}</a>
-                        " · " {part.recipe.to_string()}
-                    </p>
-                }
-            });
-            Some(view! { {own} {whole} })
-        })
-    }
-}
-
-/// The data: from the stream at once, whole as soon as it was fetched.
-fn contents(
-    live: Memo<Option<Option<Node>>>,
-    whole: RwSignal<Option<Result<Node, Failure>>>,
-) -> impl IntoView {
-    let bytes = move || {
-        let fetched = whole.with(|whole| match whole {
-            Some(Ok(node)) => Some(node.data.0.clone()),
-            _ => None,
+        let node = node.read();
+        let node = node.as_ref()?;
+        let own_recipe = node.recipe.as_ref().map(|recipe| {
+            let is_queue = node.part_of.as_ref().is_some_and(|part| part.queue && part.path == node.path);
+            let href = router.href(page(&node.path, is_queue));
+            view! { <p><a class="link" href=href>{format!("Recognised as {recipe}")}</a></p> }
         });
-        fetched.unwrap_or_else(|| {
-            live.with(|node| {
-                node.as_ref()
-                    .and_then(|node| node.as_ref())
-                    .map(|node| node.data.0.clone())
-                    .unwrap_or_default()
-            })
-        })
-    };
-    // An item of a Curator queue is shown as its consumers get it, without the framing.
-    let is_item = Memo::new(move |_| {
-        live.with(|node| {
-            let node = node.as_ref().and_then(Option::as_ref);
-            node.is_some_and(|node| {
-                node.part_of.as_ref().is_some_and(|part| part.queue && part.path != node.path)
-            })
-        })
-    });
-    let stored = RwSignal::new(false);
-    let framed = Memo::new(move |_| is_item.get() && Item::unframed(&bytes()).is_some());
-    let shown = move || {
-        let bytes = bytes();
-        match Item::unframed(&bytes).filter(|_| framed.get() && !stored.get()) {
-            Some(data) => data.to_vec(),
-            None => bytes,
-        }
-    };
-    let framing = move || {
-        framed.get().then(|| {
-            let (words, button) = if stored.get() {
-                (text::WITH_FRAMING, text::HIDE_FRAMING)
-            } else {
-                (text::WITHOUT_FRAMING, text::SHOW_FRAMING)
-            };
+        let parent_recipe = node.part_of.as_ref().filter(|part| part.path != node.path).map(|part| {
+            let label = if part.queue { "Part of the queue " } else { "Part of the lock " };
+            let href = router.href(page(&part.path, part.queue));
             view! {
-                <p class="quiet footnote">
-                    {words} " "
-                    <button type="button" class="link" data-testid="framing" on:click=move |_| stored.update(|stored| *stored = !*stored)>
-                        {button}
-                    </button>
+                <p class="soft">
+                    {label} <a class="link mono" href=href>{part.path.to_string()}</a> " · " {part.recipe.to_string()}
                 </p>
             }
-        })
-    };
-    let readable = Memo::new(move |_| {
-        live.with(|node| node.as_ref().and_then(|node| node.as_ref()).is_none_or(|node| node.readable))
-    });
-    let cut = move || {
-        let from_stream =
-            live.with(|node| node.as_ref().and_then(|node| node.as_ref()).is_some_and(|node| node.truncated));
-        whole.with(|whole| match whole {
-            Some(Ok(node)) => node.truncated,
-            _ => from_stream,
-        })
-    };
-    let length = move || {
-        live.with(|node| {
-            node.as_ref()?.as_ref().map(|node| size(u64::try_from(node.stat.data_length).unwrap_or(0)))
-        })
-    };
-    view! {
-        <section class="section">
-            <header class="section-head">
-                <h2>{text::DATA}</h2>
-                <span class="quiet num">{part(length)}</span>
-            </header>
-            {part(move || {
-                if readable.get() {
-                    data(shown).into_any()
-                } else {
-                    view! { <p class="warn footnote">{text::NOT_READABLE}</p> }.into_any()
-                }
-            })}
-            {part(framing)}
-            {part(move || cut().then(|| view! { <p class="quiet footnote">{text::TRUNCATED}</p> }))}
-        </section>
+        });
+        Some(view! { {own_recipe} {parent_recipe} })
     }
 }
 
-/// The eleven fields.
+/// ZooKeeper's name and its meaning.
+const STAT_FIELDS: [(&str, &str); 11] = [
+    ("czxid", "Created by transaction"),
+    ("mzxid", "Data changed by transaction"),
+    ("pzxid", "Children changed by transaction"),
+    ("ctime", "Created"),
+    ("mtime", "Data changed"),
+    ("version", "Data version"),
+    ("cversion", "Children version"),
+    ("aversion", "ACL version"),
+    ("ephemeralOwner", "Owner session"),
+    ("dataLength", "Data size"),
+    ("numChildren", "Children"),
+];
+
 fn stat_table(stat: &Stat) -> impl IntoView + use<> {
     let time = |moment: Timestamp| {
-        let words = duration::moment(moment.0, zone(moment));
-        view! { {words} " · " {since(move || Some(moment))} }.into_any()
+        let text = format_timestamp(moment.0, utc_offset_minutes(moment));
+        view! { {text} " · " {elapsed(move || Some(moment))} }.into_any()
     };
-    let number = |value: i64| grouped(u64::try_from(value).unwrap_or(0)).into_any();
+    let number = |value: i64| format_number(u64::try_from(value).unwrap_or(0)).into_any();
     let owner = match stat.owner() {
         Some(session) => {
             let session = session.to_string();
-            view! { <span class="mono">{session.clone()}</span> <CopyButton value=session what=text::THE_SESSION/> }.into_any()
+            view! { <span class="mono">{session.clone()}</span> <CopyButton value=session what="session ID"/> }.into_any()
         }
-        None => text::persistent().into_any(),
+        None => "none (persistent)".into_any(),
     };
+    // Logs and `zkCli` use hexadecimal numbers.
     let zxid =
-        |zxid: zooscope_protocol::Zxid| view! { <span class="mono">{zxid.to_string()}</span> }.into_any();
+        |zxid: Zxid| view! { <span class="mono">{format!("{zxid} · {:#x}", zxid.0)}</span> }.into_any();
     let values = [
         zxid(stat.czxid),
         zxid(stat.mzxid),
@@ -228,38 +165,11 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
         number(i64::from(stat.cversion)),
         number(i64::from(stat.aversion)),
         owner,
-        size(u64::try_from(stat.data_length).unwrap_or(0)).into_any(),
+        format_size(u64::try_from(stat.data_length).unwrap_or(0)).into_any(),
         number(i64::from(stat.num_children)),
     ];
-    let row = |((name, words), value): ((&'static str, &'static str), AnyView)| {
-        view! { <dt>{words} <span class="mono quiet">{name}</span></dt><dd class="num">{value}</dd> }
+    let row = |((name, text), value): ((&'static str, &'static str), AnyView)| {
+        view! { <dt>{text} <span class="mono quiet">{name}</span></dt><dd class="num">{value}</dd> }
     };
-    view! { <dl class="facts stat">{text::STAT_FIELDS.into_iter().zip(values).map(row).collect_view()}</dl> }
-}
-
-/// The ACL in words.
-fn access(whole: RwSignal<Option<Result<Node, Failure>>>) -> impl IntoView {
-    let entries = move || {
-        whole.with(|whole| match whole {
-            None => ().into_any(),
-            Some(Err(failure)) => {
-                let class = if failure.code().is_some() { "quiet footnote" } else { "warn footnote" };
-                view! { <p class=class>{failure.sentence()}</p> }.into_any()
-            }
-            Some(Ok(Node { acl: None, .. })) => view! { <p class="quiet footnote">{text::ACL_UNKNOWN}</p> }.into_any(),
-            Some(Ok(Node { acl: Some(acl), .. })) => {
-                let row = |entry: &zooscope_protocol::AclEntry| {
-                    let raw = format!("{}:{}", entry.scheme, entry.id);
-                    view! { <dt title=raw>{text::grantee(&entry.scheme, &entry.id)}</dt><dd>{text::permissions(entry.permissions)}</dd> }
-                };
-                view! { <dl class="facts">{acl.iter().map(row).collect_view()}</dl> }.into_any()
-            }
-        })
-    };
-    view! {
-        <section class="section">
-            <header class="section-head"><h2>{text::ACL}</h2></header>
-            {part(entries)}
-        </section>
-    }
+    view! { <dl class="facts stat">{STAT_FIELDS.into_iter().zip(values).map(row).collect_view()}</dl> }
 }

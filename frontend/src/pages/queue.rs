@@ -1,342 +1,295 @@
-//! One queue: its items in the order that consumers take them, each to be looked at without being taken.
+//! One queue and its items.
+
+mod add_item;
+mod bulk_bar;
+mod context;
+mod menu;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::{Action, Confidence, Content, Finding, Item, Queue, Timestamp, View, ZnodePath};
+use zooscope_protocol::view::QueueDetail;
+use zooscope_protocol::{
+    Action, DeadLetterOrigin, Finding, Item, Node, Queue, Target, Timestamp, View, ZnodePath,
+};
 
-mod bar;
-mod desk;
-mod letter;
-mod marks;
-mod menu;
-mod put;
-
-use self::bar::{KEY, bar, filter_field, matches, wanted};
-use self::desk::Desk;
-use self::letter::letter;
-use self::menu::{item_menu, menu_button};
-use self::put::{put_button, put_dialog};
-use super::data::data;
-use super::deadlocks::session_link;
-use super::list::{FIRST_ROWS, MOST_ROWS, grow};
-use super::queues::count;
-use super::{beside, lingering};
-use crate::address::Address;
-use crate::bytes::visible_text;
-use crate::duration::{UNKNOWN, grouped, rate, size};
-use crate::live::{Live, use_view};
-use crate::route::Page;
-use crate::ui::action::{REPLAY, REQUEUE, item_button};
-use crate::ui::badge;
-use crate::ui::duration::{absolute, since, since_at, until};
-use crate::ui::empty::{empty, no_match, notice, waiting};
-use crate::ui::icon::{Icon, icon};
-use crate::ui::part::part;
-use crate::ui::path::{name_text, path_end, path_links};
-use crate::ui::sparkline::sparkline;
-use crate::ui::virtual_rows::{ListHandle, ListKind, cut, virtual_rows};
+use crate::components::{
+    FilterField, Icon, ListHandle, ListKind, REPLAY, REQUEUE, countdown, detection_note, dynamic, elapsed,
+    elapsed_with_level, empty_state, error_state, figure, finding_list, icon, item_button, latest,
+    level_mark, level_of, loading_state, local_and_utc, name_text, no_matches, path_links, path_suffix,
+    protection_note, recipe_disabled_reason, recipe_facts, slice_rows, sparkline, text_of, virtual_rows,
+};
+use crate::format::{
+    UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
+};
+use crate::pages::deadlocks::session_link;
+use crate::pages::list::{FIRST_ROWS, MAX_ROWS, detail_head, load_more_rows};
+use crate::pages::node::data_view;
+use crate::pages::queue::add_item::{put_button, put_dialog};
+use crate::pages::queue::bulk_bar::{FILTER_KEY, bulk_bar, filter_text, item_matches};
+use crate::pages::queue::context::QueueContext;
+use crate::pages::queue::menu::{item_menu, menu_button};
+use crate::pages::queue_age_level;
+use crate::pages::queues::format_optional_count;
+use crate::router::{Page, Router};
+use crate::state::{Stream, use_view};
 use crate::{api, text};
 
-/// The page of the queue at `path`.
-#[component]
-pub(crate) fn QueuePage(path: String) -> impl IntoView {
-    let address = expect_context::<Address>();
+pub(crate) fn queue_page(path: String) -> AnyView {
+    let router = expect_context::<Router>();
     let Ok(znode) = ZnodePath::parse(&path) else {
-        return notice(text::NO_QUEUE_TITLE, text::NO_PLACE_BODY);
+        return error_state("No queue at this path", "There is no page at this address.");
     };
-    let (limit, home) = (RwSignal::new(FIRST_ROWS), znode.clone());
-    let feed = use_view(move || {
-        Some((address.cluster(), View::Queue { path: znode.clone(), start: 0, limit: limit.get() }))
+    let (limit, queue_path) = (RwSignal::new(FIRST_ROWS), znode.clone());
+    let view = use_view(move || {
+        Some((router.cluster(), View::Queue { path: znode.clone(), start: 0, limit: limit.get() }))
     });
-    let queue = Memo::new(move |_| {
-        feed.with(|content| match content {
-            Some(Content::Queue(detail)) => detail.queue.as_deref().cloned(),
-            _ => None,
-        })
-    });
-    let filter = Memo::new(move |_| wanted(address).to_lowercase());
+    let queue =
+        Memo::new(move |_| view.read(|detail: &QueueDetail| detail.queue.as_deref().cloned()).flatten());
+    let filter = Memo::new(move |_| filter_text(router).to_lowercase());
     let keys = Memo::new(move |_| {
-        feed.with(|content| match content {
-            Some(Content::Queue(detail)) => filter.with(|filter| {
-                let shown = detail.items.iter().filter(|item| matches(item, filter));
-                shown.map(|item| item.name.clone()).collect()
-            }),
-            _ => Vec::<String>::new(),
-        })
+        let filter = filter.read();
+        let matching = |detail: &QueueDetail| {
+            let items = detail.items.iter().filter(|item| item_matches(item, &filter));
+            items.map(|item| item.name.clone()).collect::<Vec<_>>()
+        };
+        view.read(matching).unwrap_or_default()
     });
-    let loaded = Memo::new(move |_| {
-        feed.with(|content| match content {
-            Some(Content::Queue(detail)) => detail.items.len(),
-            _ => 0,
-        })
-    });
+    let loaded = Memo::new(move |_| view.read(|detail: &QueueDetail| detail.items.len()).unwrap_or(0));
     let handle = ListHandle::new();
     let length = Memo::new(move |_| keys.with(Vec::len));
-    let depth = move || queue.with(|queue| queue.as_ref().map_or(0, |queue| queue.depth));
-    grow(limit, move || handle.range.get().end, move || (loaded.get(), depth()));
-    // What is filtered is looked through as far as it can be.
+    let depth = move || queue.read().as_ref().map_or(0, |queue| queue.depth);
+    load_more_rows(limit, move || handle.range.get().end, move || (loaded.get(), depth()));
+    // With a filter, load as many items as possible.
     Effect::new(move || {
-        if filter.with(|filter| !filter.is_empty()) && limit.get_untracked() < MOST_ROWS {
-            limit.set(MOST_ROWS);
+        if !filter.read().is_empty() && limit.get_untracked() < MAX_ROWS {
+            limit.set(MAX_ROWS);
         }
     });
 
-    let peeked = Memo::new(move |_| Some(address.query("item")).filter(|item| !item.is_empty()));
-    let refusal = Memo::new(move |_| {
-        queue.with(|queue| match queue {
-            None => Some(text::NO_QUEUE_TITLE.to_owned()),
-            Some(queue) if queue.hands_off.is_some() => queue.hands_off.clone(),
-            Some(queue) if queue.confidence == Confidence::Likely => Some(text::LIKELY_HINDRANCE.to_owned()),
-            Some(_) => None,
-        })
+    let open_item = Memo::new(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
+    let disabled_reason = Memo::new(move |_| match queue.read().as_ref() {
+        None => Some("No queue at this path".to_owned()),
+        Some(queue) => recipe_disabled_reason(queue.hands_off.as_ref(), queue.confidence),
     });
-    let desk = Desk::new(feed, home, queue, refusal);
-    let findings = Memo::new(move |_| {
-        queue.with(|queue| queue.as_ref().map(|queue| queue.findings.clone()).unwrap_or_default())
-    });
-    let hands_off = Memo::new(move |_| queue.with(|queue| queue.as_ref()?.hands_off.clone()));
+    let context = QueueContext::new(view, queue_path, queue, disabled_reason);
+    let findings =
+        Memo::new(move |_| queue.read().as_ref().map(|queue| queue.findings.clone()).unwrap_or_default());
+    let hands_off = Memo::new(move |_| queue.read().as_ref()?.hands_off.clone());
     let because = Memo::new(move |_| {
-        feed.with(|content| match content {
-            Some(Content::Queue(detail)) => Some(detail.because.clone()).filter(|words| !words.is_empty()),
-            _ => None,
-        })
+        view.read(|detail: &QueueDetail| detail.because.clone()).filter(|because| !because.is_empty())
     });
-    let kind = ListKind { role: "grid", class: "t-items", label: text::ITEMS, one_line: false };
-    let row = move |name: String, place: Signal<usize>| row(desk, keys, name, place, peeked, findings);
-    let letters = Memo::new(move |_| desk.is_letters());
-    let filtered = Memo::new(move |_| filter.with(|filter| !filter.is_empty()));
+    let kind =
+        ListKind { role: "grid", class: "t-items", label: "Items in processing order", one_line: false };
+    let row = move |name: String, index: Signal<usize>| row(context, keys, name, index, open_item, findings);
+    let clock = expect_context::<Stream>().clock;
+    let is_past = Memo::new(move |_| clock.moment.with(Option::is_some));
+    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
+    let filtered = Memo::new(move |_| !filter.read().is_empty());
     let state = Memo::new(move |_| {
-        let rows = (keys.with(Vec::is_empty), filtered.get(), letters.get());
-        (feed.is_ready(), queue.with(Option::is_some), rows)
+        let rows = (keys.with(Vec::is_empty), filtered.get(), is_dead_letter_queue.get());
+        (view.is_ready(), queue.with(Option::is_some), rows)
     });
     let list = move || match state.get() {
-        (true, false, _) => empty(Icon::Queue, text::NO_QUEUE_TITLE, text::NO_QUEUE_BODY),
-        (true, true, (true, true, _)) => no_match(KEY),
+        (true, false, _) => empty_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY),
+        (true, true, (true, true, _)) => no_matches(FILTER_KEY),
+        (true, true, (true, false, _)) if is_past.get() => {
+            empty_state(Icon::HISTORY, "Items are not recorded", text::ITEMS_NOT_RECORDED)
+        }
         (true, true, (true, false, true)) => {
-            empty(Icon::Queue, text::NO_LETTERS_TITLE, text::NO_LETTERS_BODY)
+            empty_state(Icon::QUEUE, "No dead letters", text::NO_DEAD_LETTERS_BODY)
         }
-        (true, true, (true, false, false)) => empty(Icon::Queue, text::NO_ITEMS_TITLE, text::NO_ITEMS_BODY),
-        (true, true, (false, _, letters)) => {
-            let slice = move |range| keys.with(|keys| cut(keys, range));
-            virtual_rows(handle, kind, head(desk, keys, letters), length, slice, row).into_any()
+        (true, true, (true, false, false)) => {
+            empty_state(Icon::QUEUE, "The queue is empty", "Consumers have taken every item.")
         }
-        (false, ..) => waiting(feed, 8),
+        (true, true, (false, _, is_dead_letter_queue)) => {
+            let slice = move |range| keys.with(|keys| slice_rows(keys, range));
+            virtual_rows(handle, kind, head(context, keys, is_dead_letter_queue), length, slice, row)
+                .into_any()
+        }
+        (false, ..) => loading_state(view, 8),
     };
-    let cut_off = move || {
+    let truncated = move || {
         let (shown, depth) = (loaded.get(), depth());
         (filtered.get() && depth as usize > shown)
-            .then(|| view! { <p class="footnote">{text::looked_through(shown, depth)}</p> })
+            .then(|| view! { <p class="footnote">{text::searched_items(shown, depth)}</p> })
     };
-    // Another number of rows is no other tools: a field that is typed in stays.
+    // Keep the tools while the number of rows changes, because they contain a text field.
     let has_tools = Memo::new(move |_| {
-        let (_, there, (_, _, letters)) = state.get();
-        (there, letters)
+        let (_, there, (_, _, is_dead_letter_queue)) = state.get();
+        (there, is_dead_letter_queue)
     });
     let tools = move || {
-        let (there, letters) = has_tools.get();
+        let (there, is_dead_letter_queue) = has_tools.get();
         there.then(|| {
             view! {
                 <div class="item-tools">
-                    {filter_field()}
-                    {(!letters).then(|| put_button(desk))}
+                    <FilterField
+                        key=FILTER_KEY
+                        testid="item-filter"
+                        hint="name or data"
+                        label="Filter items by name, data or reason"
+                        main=false
+                    />
+                    {(!is_dead_letter_queue).then(|| put_button(context))}
                 </div>
             }
         })
     };
-    let back = move || beside(address, Page::Queues).map(|place| place.with("item", "").href());
-    let close = move |_| {
-        if let Some(place) = beside(address, Page::Queues) {
-            address.go(place.with("item", ""));
-        }
-    };
-    let about = move || {
-        queue.with(|queue| {
-            queue.as_ref().map(|queue| {
-                view! {
-                    <span>{text::queue_kind(queue.kind)}</span>
-                    <span>{queue.recipe.to_string()}</span>
-                    <span title=text::confidence_hint(queue.confidence)>{text::confidence(queue.confidence)}</span>
-                }
-            })
-        })
+    let facts = move || {
+        let queue = queue.read();
+        queue
+            .as_ref()
+            .map(|queue| recipe_facts(text::queue_kind(queue.kind), &queue.recipe, queue.confidence))
     };
     view! {
         <section class="page" aria-label=path.clone() data-testid="queue-page">
-            <header class="page-head">
-                <a class="back-link icon-button" href=back aria-label=text::BACK>{icon(Icon::Back)}</a>
-                <h1 class="path-title">{path_links(&path)}</h1>
-                <span class="spring"></span>
-                <button type="button" class="icon-button" aria-label=text::CLOSE title=text::CLOSE data-key="Escape" on:click=close>
-                    {icon(Icon::Close)}
-                </button>
-                <p class="dots soft">{part(about)}</p>
-            </header>
-            {part(move || state.get().1.then(|| figures(queue)))}
+            {detail_head(view! { <h1 class="path-title">{path_links(&path)}</h1> }, (), dynamic(facts))}
+            {dynamic(move || state.get().1.then(|| queue_figures(queue)))}
             <div class="pad">
-                {part(move || because.get().map(badge::because))}
-                {part(move || hands_off.get().map(badge::hands_off))}
-                {part(move || findings.with(|findings| badge::findings(findings)))}
+                {dynamic(move || because.get().map(detection_note))}
+                {dynamic(move || hands_off.get().map(protection_note))}
+                {dynamic(move || findings.with(|findings| finding_list(findings)))}
             </div>
-            {part(tools)}
-            {bar(desk)}
-            {part(list)}
-            {part(cut_off)}
-            {part(move || peeked.get().map(|name| peek(desk, name)))}
-            {item_menu(desk)}
-            {put_dialog(desk)}
+            {dynamic(tools)}
+            {bulk_bar(context)}
+            {dynamic(list)}
+            {dynamic(truncated)}
+            {dynamic(move || open_item.get().map(|name| item_panel(context, name)))}
+            {item_menu(context)}
+            {put_dialog(context)}
         </section>
     }
     .into_any()
 }
 
-/// The numbers of a queue.
-fn figures(queue: Memo<Option<Queue>>) -> impl IntoView {
-    let read = move |what: fn(&Queue) -> String| {
-        Signal::derive(move || queue.with(|queue| queue.as_ref().map(what).unwrap_or_default()))
-    };
-    let figure = |name: &'static str, value: AnyView| {
-        view! { <div class="figure"><dt>{name}</dt><dd class="num">{value}</dd></div> }
-    };
+fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
+    let oldest = move || queue.read().as_ref()?.oldest;
+    let trend = move || queue.read().as_ref().map(|queue| queue.trend.clone()).unwrap_or_default();
     view! {
         <dl class="figures">
-            {figure(text::DEPTH, read(|queue| grouped(u64::from(queue.depth))).into_any())}
-            {figure(text::OLDEST, since_at(move || queue.with(|queue| queue.as_ref()?.oldest), move || lingering(queue)).into_any())}
-            {figure(text::IN_RATE, read(|queue| rate(queue.in_rate)).into_any())}
-            {figure(text::OUT_RATE, read(|queue| rate(queue.out_rate)).into_any())}
-            {figure(text::IN_FLIGHT, read(|queue| count(queue.in_flight)).into_any())}
-            {figure(text::CONSUMERS, read(|queue| count(queue.consumers)).into_any())}
-            {figure(text::TREND, sparkline(move || queue.with(|queue| queue.as_ref().map(|queue| queue.trend.clone()).unwrap_or_default())).into_any())}
+            {figure("Depth", None, text_of(queue, |queue| format_number(u64::from(queue.depth))))}
+            {figure("Oldest", None, elapsed_with_level(oldest, move || queue_age_level(queue)))}
+            {figure("In/s", None, text_of(queue, |queue| format_rate(queue.in_rate)))}
+            {figure("Out/s", None, text_of(queue, |queue| format_rate(queue.out_rate)))}
+            {figure("In flight", None, text_of(queue, |queue| format_optional_count(queue.in_flight)))}
+            {figure("Consumers", None, text_of(queue, |queue| format_optional_count(queue.consumers)))}
+            {figure("Last 5 min", None, sparkline(trend))}
         </dl>
     }
 }
 
-fn head(desk: Desk, keys: Memo<Vec<String>>, letters: bool) -> AnyView {
+fn head(context: QueueContext, keys: Memo<Vec<String>>, is_dead_letter_queue: bool) -> AnyView {
     let all = Memo::new(move |_| {
-        keys.with(|keys| !keys.is_empty() && keys.iter().all(|name| desk.marks.has(name)))
+        keys.with(|keys| !keys.is_empty() && keys.iter().all(|name| context.selection.is_selected(name)))
     });
-    let (preview, taken) =
-        if letters { (text::WHY, text::SET_ASIDE_COLUMN) } else { (text::PREVIEW, text::TAKEN_BY) };
+    let (preview, taken) = if is_dead_letter_queue { ("Reason", "Set aside") } else { ("Data", "Taken by") };
     view! {
         <div class="row head" role="row" aria-rowindex="1">
             <span class="c-mark" role="columnheader">
                 <input
                     type="checkbox"
-                    aria-label=text::MARK_ALL
-                    title=text::MARK_ALL
+                    aria-label="Select all visible items"
+                    title="Select all visible items"
                     data-testid="mark-all"
                     prop:checked=all
-                    on:change=move |_| desk.marks.toggle_all(&untrack(|| desk.shown(keys)))
+                    on:change=move |_| context.selection.toggle_all(&untrack(|| context.visible_items(keys)))
                 />
             </span>
             <span class="c-place right" role="columnheader">"#"</span>
-            <span class="c-name" role="columnheader">{text::ITEM}</span>
-            <span class="c-age right" role="columnheader">{text::AGE}</span>
-            <span class="c-size right" role="columnheader">{text::SIZE}</span>
+            <span class="c-name" role="columnheader">"Item"</span>
+            <span class="c-age right" role="columnheader">"Age"</span>
+            <span class="c-size right" role="columnheader">"Size"</span>
             <span class="c-preview" role="columnheader">{preview}</span>
             <span class="c-taken" role="columnheader">{taken}</span>
-            <span class="c-action" role="columnheader"><span class="hidden-label">{text::ACTION}</span></span>
+            <span class="c-action" role="columnheader"><span class="hidden-label">"Action"</span></span>
         </div>
     }
     .into_any()
 }
 
-/// The beginning of an item's data in one line; of what was set aside, why.
-fn preview(item: &Item) -> String {
-    if item.letter.is_some() {
-        return letter::reason(item);
+/// The start of the data, or the reason for dead letters.
+fn data_preview(item: &Item) -> String {
+    if item.dead_letter_origin.is_some() {
+        return dead_letter_reason(item);
     }
-    match item.preview.text() {
-        Some(text) => visible_text(&text.split_whitespace().collect::<Vec<_>>().join(" ")),
-        None => item.preview.0.iter().take(24).map(|byte| format!("{byte:02x} ")).collect(),
-    }
+    format_preview(&item.preview.0)
 }
 
 fn row(
-    desk: Desk,
+    context: QueueContext,
     keys: Memo<Vec<String>>,
     name: String,
-    place: Signal<usize>,
-    peeked: Memo<Option<String>>,
+    index: Signal<usize>,
+    open_item: Memo<Option<String>>,
     findings: Memo<Vec<Finding>>,
 ) -> AnyView {
-    let address = expect_context::<Address>();
-    let at = name.clone();
-    let item =
-        Memo::new(move |before: Option<&Option<Item>>| desk.item(&at).or_else(|| before.cloned().flatten()));
-    let read = move |what: fn(&Item) -> String| {
-        Signal::derive(move || item.with(|item| item.as_ref().map(what).unwrap_or_default()))
+    let router = expect_context::<Router>();
+    let name = StoredValue::new(name);
+    let item = latest(move || context.item(&name.read_value()));
+    let is_chosen = Memo::new(move |_| open_item.read().as_ref() == Some(&*name.read_value()));
+    let open = move || {
+        let item = if is_chosen.get_untracked() { String::new() } else { name.get_value() };
+        router.set_query("item", &item);
     };
-    let this = name.clone();
-    let is_chosen = Memo::new(move |_| peeked.with(|peeked| peeked.as_deref() == Some(&this)));
-    let to = name.clone();
-    let open = move || address.set_query("item", if is_chosen.get_untracked() { "" } else { &to });
-    let open_by_key = open.clone();
-    let when = move || {
-        item.with(|item| {
-            let item = item.as_ref()?;
-            let priority = item.priority.map(|priority| {
-                view! { <span class="chip priority">{text::PRIORITY_WORD} " " {priority}</span> }
-            });
-            let delay = item.not_before.map(due);
-            let taken = item.taken_by.map(|session| {
-                view! { <span class="chip only-narrow" title=session.to_string()>{text::TAKEN}</span> }
-            });
-            let from = item.letter.as_ref().map(|letter| {
-                let from = path_end(letter.queue.as_str());
-                view! { <span class="chip" title=letter.origin.to_string()>{text::LETTER_FROM} " " {from}</span> }
-            });
-            Some(view! { {taken} {priority} {delay} {from} })
-        })
+    let chips = move || {
+        let item = item.read();
+        let item = item.as_ref()?;
+        let priority = item.priority.map(|priority| {
+            view! { <span class="chip priority">"priority " {priority}</span> }
+        });
+        let delay = item.not_before.map(delay_chip);
+        let taken = item.taken_by.map(|session| {
+            view! { <span class="chip only-narrow" title=session.to_string()>"taken"</span> }
+        });
+        let from = item.dead_letter_origin.as_ref().map(|letter| {
+            let from = path_suffix(letter.queue.as_str());
+            view! { <span class="chip" title=letter.origin.to_string()>"From " {from}</span> }
+        });
+        Some(view! { {taken} {priority} {delay} {from} })
     };
-    let at = name.clone();
-    let taken_by = Memo::new(move |_| {
-        item.with(|item| item.as_ref().and_then(|item| Some((item.taken_by?, item.owner.clone()))))
-    });
-    let set_aside =
-        Memo::new(move |_| item.with(|item| item.as_ref()?.letter.as_ref().map(|letter| letter.at)));
+    let taken_by =
+        Memo::new(move |_| item.read().as_ref().and_then(|item| Some((item.taken_by?, item.owner.clone()))));
+    let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
     let taken = move || match (taken_by.get(), set_aside.get()) {
         (Some((session, owner)), _) => session_link(session, owner.as_deref()).into_any(),
-        (None, Some(at)) => since(move || Some(at)).into_any(),
+        (None, Some(at)) => elapsed(move || Some(at)).into_any(),
         (None, None) => UNKNOWN.into_any(),
     };
-    let this = name.clone();
-    let is_marked = Memo::new(move |_| desk.marks.has(&this));
-    let this = name.clone();
-    let mark = move |range: bool| desk.marks.toggle(&this, range, &untrack(|| desk.shown(keys)));
-    let mark_by_key = mark.clone();
-    let label = format!("{} {name}", text::MARK);
+    let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));
+    let select = move |range: bool| {
+        context.selection.toggle(&name.read_value(), range, &untrack(|| context.visible_items(keys)));
+    };
     let worst = Memo::new(move |_| {
-        findings.with(|findings| {
-            let names = |finding: &&Finding| finding.members.iter().any(|member| member.name() == at);
-            let worst = findings.iter().filter(names).max_by_key(|finding| finding.severity);
-            worst.map(|finding| (badge::level_of(finding.severity), finding.sentence.clone()))
-        })
+        let (findings, name) = (findings.read(), name.read_value());
+        let is_affected = |finding: &&Finding| finding.members.iter().any(|member| member.name() == *name);
+        let worst = findings.iter().filter(is_affected).max_by_key(|finding| finding.severity);
+        worst.map(|finding| (level_of(finding.severity), finding.sentence.clone()))
     });
-    let wrong = move || {
+    let finding_mark = move || {
         worst.get().map(|(level, sentence)| {
-            view! { <span title=sentence data-testid="member-finding">{badge::mark(level)}</span> }
+            view! { <span title=sentence data-testid="member-finding">{level_mark(level)}</span> }
         })
     };
-    let at = name.clone();
+    let name = name.get_value();
     view! {
         <div
             class="row"
             class:chosen=is_chosen
-            class:marked=is_marked
+            class:marked=is_selected
             role="row"
             tabindex="0"
             data-row=""
             data-testid="item-row"
-            data-path=at
-            aria-rowindex=move || (place.get() + 2).to_string()
+            data-path=name.clone()
+            aria-rowindex=move || (index.get() + 2).to_string()
             aria-selected=move || is_chosen.get().to_string()
             on:click=move |_| open()
             on:keydown=move |event| {
                 let plain = !(event.ctrl_key() || event.meta_key() || event.alt_key());
                 match event.key().as_str() {
-                    "Enter" => open_by_key(),
-                    "x" if plain => mark_by_key(false),
-                    "X" if plain => mark_by_key(true),
+                    "Enter" => open(),
+                    "x" if plain => select(false),
+                    "X" if plain => select(true),
                     _ => {}
                 }
             }
@@ -344,110 +297,133 @@ fn row(
             <span class="c-mark" role="gridcell" on:click=|event| event.stop_propagation()>
                 <input
                     type="checkbox"
-                    aria-label=label
-                    title=text::MARK_ROW
+                    aria-label=format!("Select {name}")
+                    title="Select this item (x, or Shift for a range)"
                     tabindex="-1"
                     data-testid="item-mark"
-                    prop:checked=is_marked
+                    prop:checked=is_selected
                     on:click=move |event: web_sys::MouseEvent| {
                         event.stop_propagation();
-                        mark(event.shift_key());
-                        // The browser has turned it already, also where a range leaves it as it was.
-                        event_target::<web_sys::HtmlInputElement>(&event).set_checked(is_marked.get_untracked());
+                        select(event.shift_key());
+                        // The browser has already toggled the checkbox, even if the selection did not change.
+                        event_target::<web_sys::HtmlInputElement>(&event).set_checked(is_selected.get_untracked());
                     }
                 />
             </span>
-            <span class="c-place right num quiet" role="gridcell">{part(move || grouped(place.get() as u64 + 1))}</span>
-            <span class="c-name mono" role="gridcell" >{part(wrong)} {name_text(&name)} {part(when)}</span>
+            <span class="c-place right num quiet" role="gridcell">{dynamic(move || format_number(index.get() as u64 + 1))}</span>
+            <span class="c-name mono" role="gridcell" >{dynamic(finding_mark)} {name_text(&name)} {dynamic(chips)}</span>
             <span class="c-age right" role="gridcell">
-                {since(move || item.with(|item| item.as_ref().map(|item| item.created)))}
+                {elapsed(move || item.read().as_ref().map(|item| item.created))}
                 <span class="only-narrow quiet">" ago"</span>
             </span>
-            <span class="c-size right num" role="gridcell">{read(|item| size(u64::from(item.size)))}</span>
-            <span class="c-preview mono soft" role="gridcell"><span class="cut">{read(preview)}</span></span>
+            <span class="c-size right num" role="gridcell">{text_of(item, |item| format_size(u64::from(item.size)))}</span>
+            <span class="c-preview mono soft" role="gridcell"><span class="cut">{text_of(item, data_preview)}</span></span>
             <span class="c-taken mono" role="gridcell">
-                {part(taken)}
+                {dynamic(taken)}
             </span>
-            <span class="c-action" role="gridcell">{first_action(desk, item)} {menu_button(desk, name)}</span>
+            <span class="c-action" role="gridcell">{primary_action(context, item)} {menu_button(context, name.clone())}</span>
         </div>
     }
     .into_any()
 }
 
-/// How long no consumer takes an item yet.
-fn due(at: Timestamp) -> impl IntoView {
-    let clock = expect_context::<Live>().clock;
+fn delay_chip(at: Timestamp) -> impl IntoView {
+    let clock = expect_context::<Stream>().clock;
     let waits = Memo::new(move |_| at.0 > clock.now());
-    let words = move || match waits.get() {
-        true => view! { {text::DUE_IN} " " {until(at)} }.into_any(),
-        false => text::DUE.into_any(),
+    let label = move || match waits.get() {
+        true => view! { "due in " {countdown(at)} }.into_any(),
+        false => "due".into_any(),
     };
-    view! { <span class="chip" title=absolute(at)>{part(words)}</span> }
+    view! { <span class="chip" title=local_and_utc(at)>{dynamic(label)}</span> }
 }
 
-/// The action that a row shows.
-fn first_action(desk: Desk, item: Memo<Option<Item>>) -> impl IntoView {
-    let letters = Memo::new(move |_| desk.is_letters());
-    part(move || {
-        let queue = desk.path.get_value();
-        if letters.get() {
-            item_button(REPLAY, queue, desk.refusal, item, Action::Replay).into_any()
+fn primary_action(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
+    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
+    dynamic(move || {
+        let queue = context.path.get_value();
+        if is_dead_letter_queue.get() {
+            item_button(REPLAY, queue, context.disabled_reason, item, Action::Replay)
         } else {
-            let requeue = |target: zooscope_protocol::Target| Action::Requeue(target.into());
-            item_button(REQUEUE, queue, desk.refusal, desk.acted_on(item), requeue).into_any()
+            let requeue = |target: Target| Action::Requeue(target.into());
+            item_button(REQUEUE, queue, context.disabled_reason, context.actionable_item(item), requeue)
         }
     })
 }
 
-/// One item, looked at.
-fn peek(desk: Desk, name: String) -> impl IntoView + use<> {
-    let address = expect_context::<Address>();
-    let at = name.clone();
-    let item = Memo::new(move |_| desk.item(&at));
-    let all = RwSignal::new(None::<Result<Vec<u8>, String>>);
-    let load = move |_| {
-        let (Some(here), Some(item)) = (address.here(), item.get_untracked()) else { return };
+fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let item_name = name.clone();
+    let item = Memo::new(move |_| context.item(&item_name));
+    let full_data = RwSignal::new(None::<Result<Node, String>>);
+    let load = Callback::new(move |()| {
+        let (Some(route), Some(item)) = (router.route_untracked(), item.get_untracked()) else { return };
         spawn_local(async move {
-            let answer = api::data(&here.cluster, &item.path).await.map_err(|failure| failure.sentence());
-            let _ = all.try_set(Some(answer));
+            let node = api::node(&route.cluster, item.path.as_str(), api::MAX_DATA_BYTES).await;
+            let _ = full_data.try_set(Some(node.map_err(|error| error.message())));
         });
+    });
+    let data = move || {
+        let (bytes, truncated) = match full_data.get() {
+            Some(Ok(node)) => (node.data.0, node.truncated),
+            _ => item.with(|item| {
+                let preview = item.as_ref().map(|item| item.preview.0.clone()).unwrap_or_default();
+                let size = item.as_ref().map_or(0, |item| item.size as usize);
+                let is_longer = preview.len() == Item::PREVIEW_BYTES && size > preview.len();
+                (preview, is_longer)
+            }),
+        };
+        ZnodeData { bytes, truncated, is_queue_item: true, ..ZnodeData::default() }
     };
-    let bytes = move || match all.get() {
-        Some(Ok(bytes)) => Item::unframed(&bytes).map_or_else(|| bytes.clone(), <[u8]>::to_vec),
-        _ => item.with(|item| item.as_ref().map(|item| item.preview.0.clone()).unwrap_or_default()),
-    };
-    let loaded = Memo::new(move |_| all.with(|all| matches!(all, Some(Ok(_)))));
     let failed = move || {
-        all.with(|all| match all {
-            Some(Err(why)) => Some(view! { <p class="warn">{why.clone()}</p> }),
+        full_data.with(|full_data| match full_data {
+            Some(Err(error)) => Some(view! { <p class="warn">{error.clone()}</p> }),
             _ => None,
         })
     };
     let gone = Memo::new(move |_| item.with(Option::is_none));
-    let what = move || if loaded.get() { text::ALL_BYTES } else { text::FIRST_BYTES };
-    let (label, title, menu) = (name.clone(), name.clone(), name.clone());
-    let kept = Memo::new(move |_| item.with(|item| item.as_ref()?.letter.clone()));
+    let (label, title, menu_name) = (name.clone(), name.clone(), name.clone());
+    let origin = Memo::new(move |_| item.read().as_ref()?.dead_letter_origin.clone());
     view! {
-        <aside class="peek" aria-label=label data-testid="peek">
-            <header class="peek-head">
+        <aside class="item-panel" aria-label=label data-testid="peek">
+            <header class="item-panel-head">
                 <h2 class="mono cut" title=title>{name}</h2>
-                <span class="spring"></span>
-                {first_action(desk, item)}
-                {menu_button(desk, menu)}
-                <button type="button" class="icon-button" aria-label=text::CLOSE on:click=move |_| address.set_query("item", "")>
-                    {icon(Icon::Close)}
+                <span class="spacer"></span>
+                {primary_action(context, item)}
+                {menu_button(context, menu_name)}
+                <button type="button" class="icon-button" aria-label="Close" on:click=move |_| router.set_query("item", "")>
+                    {icon(Icon::CLOSE)}
                 </button>
             </header>
             <p class="soft">
-                {part(move || gone.get().then(|| view! { <span class="warn">{text::ITEM_GONE}</span> }))}
-                {text::PEEK} " " {part(what)} " "
-                {part(move || (!loaded.get() && !gone.get()).then(|| view! {
-                    <button type="button" class="link" on:click=load>{text::LOAD_ALL}</button>
-                }))}
+                {dynamic(move || gone.get().then(|| view! { <span class="warn">{text::ITEM_GONE}</span> }))}
+                "Viewing an item does not remove it."
             </p>
-            {part(failed)}
-            {part(move || kept.get().map(|kept| letter(&kept)))}
-            {data(bytes)}
+            {dynamic(failed)}
+            {dynamic(move || origin.get().map(|origin| dead_letter_facts(&origin)))}
+            {data_view(Signal::derive(data), Some(load))}
         </aside>
+    }
+}
+
+pub(crate) fn dead_letter_reason(item: &Item) -> String {
+    item.dead_letter_origin.as_ref().map(|letter| escape_invisible(&letter.reason)).unwrap_or_default()
+}
+
+pub(crate) fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let entry = router.href(Page::Audit(Some(letter.audit_id.clone())));
+    view! {
+        <dl class="facts" data-testid="letter">
+            <dt>"Reason"</dt>
+            <dd class="prose">{escape_invisible(&letter.reason)}</dd>
+            <dt>"From"</dt>
+            <dd>{path_links(letter.origin.as_str())}</dd>
+            <dt>"Set aside"</dt>
+            <dd>{local_and_utc(letter.at)}</dd>
+            <dt>"By"</dt>
+            <dd>{escape_invisible(&letter.by)}</dd>
+            <dt>"Audit entry"</dt>
+            <dd class="mono"><a class="link" href=entry>{letter.audit_id.clone()}</a></dd>
+        </dl>
     }
 }

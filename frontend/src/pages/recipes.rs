@@ -1,223 +1,197 @@
-//! What is looked for in the tree, what was declared, and a place to try a layout before it is kept.
+//! Known and declared recipes, and a form to declare more.
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Declaration;
-use zooscope_protocol::recipe::KnownRecipe;
+use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
 
-use super::trial::{Form, trial};
-use crate::address::Address;
-use crate::api::{self, Recipes};
-use crate::duration::Level;
-use crate::live::Cluster;
-use crate::may::hindrance_of;
-use crate::text;
-use crate::ui::badge;
-use crate::ui::empty::skeleton;
-use crate::ui::part::part;
-use crate::ui::prose::prose;
-use crate::ui::toast::Toasts;
+use crate::components::{dynamic, level_mark, prose, section, skeleton};
+use crate::format::Level;
+use crate::pages::recipe_form::{RecipeForm, recipe_form};
+use crate::router::Router;
+use crate::state::{ClusterState, Toasts, global_disabled_reason};
+use crate::{api, text};
 
-/// What was read of the recipes; `None` before the answer.
-type Answer = RwSignal<Option<Result<Recipes, String>>>;
+type RecipesSignal = RwSignal<Option<Result<api::Recipes, String>>>;
 
-/// The page.
 #[component]
 pub(crate) fn Recipes() -> impl IntoView {
-    let answer: Answer = RwSignal::new(None);
+    let recipes_result: RecipesSignal = RwSignal::new(None);
     let load = move || {
         spawn_local(async move {
-            let read = api::recipes().await.map_err(|failure| failure.sentence());
-            let _ = answer.try_set(Some(read));
+            let response = api::recipes().await.map_err(|error| error.message());
+            let _ = recipes_result.try_set(Some(response));
         });
     };
     load();
-    let form = Form::new();
-    if let Some(place) = expect_context::<Address>().here() {
-        form.prefill(&place);
+    let form = RecipeForm::new();
+    if let Some(route) = expect_context::<Router>().route_untracked() {
+        form.prefill(&route);
     }
-    let catalogue = move || {
-        answer.with(|answer| match answer {
-            None => skeleton(10),
-            Some(Err(why)) => failed(why.clone(), load).into_any(),
-            Some(Ok(recipes)) => known(&recipes.known).into_any(),
-        })
+    let built_in = move || match &*recipes_result.read() {
+        None => skeleton(10),
+        Some(Err(error)) => load_error(error.clone(), load).into_any(),
+        Some(Ok(recipes)) => recipe_catalogue(&recipes.known).into_any(),
     };
-    let declared = move || {
-        answer.with(|answer| match answer {
-            None => skeleton(2),
-            Some(Err(why)) => failed(why.clone(), load).into_any(),
-            Some(Ok(recipes)) if recipes.declared.is_empty() => {
-                view! { <p class="quiet footnote">{text::NONE_DECLARED}</p> }.into_any()
-            }
-            Some(Ok(recipes)) => {
-                let row = |declaration| {
-                    declared_row(declaration, recipes.kept.contains(&declaration.name), form, load)
-                };
-                let rows = recipes.declared.iter().map(row);
-                view! { <ul class="lines">{rows.collect_view()}</ul> }.into_any()
-            }
-        })
+    let declared = move || match &*recipes_result.read() {
+        None => skeleton(2),
+        Some(Err(error)) => load_error(error.clone(), load).into_any(),
+        Some(Ok(recipes)) if recipes.declared.is_empty() => {
+            view! { <p class="quiet footnote">"None yet. Declare one below, or add it to zooscope.toml."</p> }
+                .into_any()
+        }
+        Some(Ok(recipes)) => {
+            let row = |declaration: &Declaration| {
+                declaration_row(declaration, recipes.kept.contains(&declaration.name), form, load)
+            };
+            view! { <ul class="lines">{recipes.declared.iter().map(row).collect_view()}</ul> }.into_any()
+        }
     };
-    let taken = Memo::new(move |_| {
-        answer.with(|answer| match answer {
-            Some(Ok(recipes)) => {
-                let named = |declaration: &Declaration| {
-                    (declaration.name.clone(), recipes.kept.contains(&declaration.name))
-                };
-                recipes.declared.iter().map(named).collect()
-            }
-            _ => Vec::new(),
-        })
+    let existing_names = Memo::new(move |_| match &*recipes_result.read() {
+        Some(Ok(recipes)) => {
+            let names = recipes.declared.iter().map(|declaration| declaration.name.clone());
+            names.map(|name| (name.clone(), recipes.kept.contains(&name))).collect()
+        }
+        _ => Vec::new(),
     });
     let title = move || {
-        form.changing().map_or_else(|| text::DECLARE_TITLE.to_owned(), |name| text::change_recipe(&name))
+        form.edited_name()
+            .map_or_else(|| "Declare a layout".to_owned(), |name| format!("Edit declared.{name}"))
     };
     view! {
-        <section class="page scrolls" aria-label=text::RECIPES data-testid="recipes-page">
-            <header class="page-head"><h1>{text::RECIPES}</h1></header>
+        <section class="page scrolls" aria-label="Recipes" data-testid="recipes-page">
+            <header class="page-head"><h1>"Recipes"</h1></header>
             <div class="body">
                 <section class="section first">
-                    <header class="section-head"><h2>{text::DECLARED_TITLE}</h2></header>
-                    {part(declared)}
+                    <header class="section-head"><h2>"Declared layouts"</h2></header>
+                    {dynamic(declared)}
                 </section>
                 <section class="section">
-                    <header class="section-head"><h2>{part(title)}</h2></header>
+                    <header class="section-head"><h2>{dynamic(title)}</h2></header>
                     <p class="soft footnote">{text::DECLARE_BODY}</p>
-                    {trial(form, taken, load)}
+                    {recipe_form(form, existing_names, load)}
                 </section>
-                <section class="section">
-                    <header class="section-head"><h2>{text::KNOWN_TITLE}</h2></header>
-                    {part(catalogue)}
-                </section>
+                {section("Supported layouts", (), dynamic(built_in))}
             </div>
         </section>
     }
 }
 
-/// Why the recipes are not here, and a way to ask again.
-fn failed(why: String, load: impl Fn() + 'static) -> impl IntoView {
+fn load_error(error: String, load: impl Fn() + 'static) -> impl IntoView {
     view! {
         <div class="finding warn" role="alert">
-            {badge::mark(Level::Warn)}
-            <span class="grow">{text::RECIPES_FAILED_TITLE} ". " {why} " "
-                <button type="button" class="link" on:click=move |_| load()>{text::TRY_AGAIN}</button>
+            {level_mark(Level::Warn)}
+            <span class="grow">"Could not load the recipes. " {error} " "
+                <button type="button" class="link" on:click=move |_| load()>"Try again"</button>
             </span>
         </div>
     }
 }
 
-/// One declaration; one that was kept here can be changed and removed here.
-fn declared_row(
+fn declaration_row(
     declaration: &Declaration,
-    kept: bool,
-    form: Form,
+    is_saved: bool,
+    form: RecipeForm,
     load: impl Fn() + Copy + Send + Sync + 'static,
 ) -> AnyView {
     let kind = text::DECLARED_KINDS.iter().find(|(kind, ..)| *kind == declaration.kind);
-    let kind = kind.map_or("", |(_, _, words)| words.split(':').next().unwrap_or_default());
-    let whence = if kept {
+    let kind = kind.map_or("", |(_, _, label)| *label);
+    let origin = if is_saved {
         row_buttons(declaration, form, load)
     } else {
-        view! { <span class="quiet" title=text::CONFIGURED_HINT>{text::CONFIGURED}</span> }.into_any()
+        view! { <span class="quiet" title=text::CONFIGURED_HINT>"from the configuration"</span> }.into_any()
     };
     view! {
-        <li class="line declared" data-testid="declared-row" data-name=declaration.name.clone() data-kept=kept.to_string()>
+        <li class="line declared" data-testid="declared-row" data-name=declaration.name.clone() data-kept=is_saved.to_string()>
             <span class="strong">{declaration.name.clone()}</span>
             <span class="soft">{kind}</span>
             <span class="mono grow"><span class="cut" title=declaration.path.clone()>{declaration.path.clone()}</span></span>
             <span class="mono soft cut members" title=declaration.members.clone()>{declaration.members.clone()}</span>
-            {whence}
+            {origin}
         </li>
     }
     .into_any()
 }
 
-/// What can be done with a declaration that was kept here.
 fn row_buttons(
     declaration: &Declaration,
-    form: Form,
+    form: RecipeForm,
     load: impl Fn() + Copy + Send + Sync + 'static,
 ) -> AnyView {
-    let cluster = expect_context::<Cluster>();
+    let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
-    let forbidden = hindrance_of("declare_recipe");
-    let why = Memo::new(move |_| cluster.hindrance.get().or_else(forbidden));
-    let (own, name) = (declaration.clone(), declaration.name.clone());
-    let removed = declaration.clone();
-    let remove = move |_| {
-        let (name, removed) = (name.clone(), removed.clone());
+    let permission_missing = global_disabled_reason("declare_recipe");
+    let disabled_reason = Memo::new(move |_| cluster.disabled_reason.get().or_else(permission_missing));
+    let (edited, name) = (declaration.clone(), declaration.name.clone());
+    let (to_restore, declared_name) = (declaration.clone(), declaration.name.clone());
+    let remove = move |()| {
+        let (name, to_restore) = (name.clone(), to_restore.clone());
         spawn_local(async move {
             match api::remove_recipe(&name).await {
                 Ok(()) => {
-                    let undo = Callback::new(move |()| keep_again(removed.clone(), toasts, load));
-                    toasts.lead(Level::Ok, text::removed(&name), (text::UNDO, undo));
-                    if form.is_changing(&name) {
+                    let undo = Callback::new(move |()| undo_remove(to_restore.clone(), toasts, load));
+                    toasts.show_with_action(Level::Ok, format!("Removed declared.{name}."), ("Undo", undo));
+                    if form.is_editing(&name) {
                         form.clear();
                     }
                     load();
                 }
-                Err(failure) => toasts.say(Level::Warn, failure.sentence()),
+                Err(error) => toasts.show_message(Level::Warn, error.message()),
             }
         });
     };
-    let (change_label, remove_label) =
-        (text::change_recipe(&declaration.name), text::remove(&declaration.name));
+    let button = |testid: &'static str, verb: &'static str, press: Callback<()>| {
+        view! {
+            <button
+                type="button"
+                class="button small"
+                data-testid=testid
+                aria-label=format!("{verb} declared.{declared_name}")
+                prop:disabled=move || disabled_reason.with(Option::is_some)
+                aria-description=disabled_reason
+                on:click=move |_| press.run(())
+            >
+                {verb}
+            </button>
+        }
+    };
     view! {
-        <span class="row-buttons" title=move || why.get()>
-            <button
-                type="button"
-                class="button small"
-                data-testid="recipe-change"
-                aria-label=change_label
-                prop:disabled=move || why.with(Option::is_some)
-                aria-description=move || why.get()
-                on:click=move |_| form.change(&own)
-            >
-                {text::CHANGE}
-            </button>
-            <button
-                type="button"
-                class="button small"
-                data-testid="recipe-remove"
-                aria-label=remove_label
-                prop:disabled=move || why.with(Option::is_some)
-                aria-description=move || why.get()
-                on:click=remove
-            >
-                {text::REMOVE}
-            </button>
+        <span class="row-buttons" title=disabled_reason>
+            {button("recipe-change", "Edit", Callback::new(move |()| form.edit(&edited)))}
+            {button("recipe-remove", "Remove", Callback::new(remove))}
         </span>
     }
     .into_any()
 }
 
-/// Keeps a declaration that was removed.
-fn keep_again(removed: Declaration, toasts: Toasts, load: impl Fn() + 'static) {
+fn undo_remove(declaration_copy: Declaration, toasts: Toasts, load: impl Fn() + 'static) {
     spawn_local(async move {
-        match api::keep_recipe(&removed, None).await {
+        match api::save_recipe(&declaration_copy, None).await {
             Ok(()) => load(),
-            Err(failure) => toasts.say(Level::Warn, failure.sentence()),
+            Err(error) => toasts.show_message(Level::Warn, error.message()),
         }
     });
 }
 
-/// The catalogue: locks, then queues.
-fn known(recipes: &[KnownRecipe]) -> impl IntoView + use<> {
-    let row = |recipe: &KnownRecipe| {
+fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
+    let row = |recipe: &BuiltInRecipe| {
+        let (confidence, hint) = text::confidence(recipe.confidence);
         view! {
             <tr>
                 <th scope="row">{recipe.recipe.to_string()}</th>
-                <td>{text::known_kind(recipe.kind)}</td>
-                <td title=text::confidence_hint(recipe.confidence)>{text::confidence(recipe.confidence)}</td>
+                <td>{text::recipe_kind(recipe.kind)}</td>
+                <td title=hint>{confidence}</td>
                 <td class="soft">{prose(&recipe.layout)}</td>
             </tr>
         }
     };
     let part_of = |queues: bool| {
-        let rows: Vec<_> =
-            recipes.iter().filter(|recipe| text::is_queue(recipe.kind) == queues).map(row).collect();
-        let title = if queues { text::QUEUES } else { text::LOCKS };
+        let rows: Vec<_> = recipes
+            .iter()
+            .filter(|recipe| matches!(recipe.kind, RecipeKind::Queue(_)) == queues)
+            .map(row)
+            .collect();
+        let title = if queues { "Queues" } else { "Locks" };
         (!rows.is_empty()).then(|| {
             view! {
                 <tbody>
@@ -231,10 +205,10 @@ fn known(recipes: &[KnownRecipe]) -> impl IntoView + use<> {
         <table class="catalogue" data-testid="catalogue">
             <thead>
                 <tr>
-                    <th scope="col">{text::RECIPE}</th>
-                    <th scope="col">{text::KIND}</th>
-                    <th scope="col">{text::CERTAINTY}</th>
-                    <th scope="col">{text::LAYOUT}</th>
+                    <th scope="col">"Recipe"</th>
+                    <th scope="col">"Kind"</th>
+                    <th scope="col">"Confidence"</th>
+                    <th scope="col">"Layout"</th>
                 </tr>
             </thead>
             {part_of(false)} {part_of(true)}

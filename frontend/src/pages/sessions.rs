@@ -1,190 +1,161 @@
-//! All sessions, those that block the most first.
+//! The list of sessions.
 
 use leptos::prelude::*;
-use zooscope_protocol::{Content, Session, View};
+use zooscope_protocol::view::SessionList;
+use zooscope_protocol::{Session, SessionSource, SourceKind, View, ZnodePath};
 
-use super::beside;
-use super::list::{self, Listing};
-use crate::address::Address;
-use crate::bytes::visible_text;
-use crate::duration::{UNKNOWN, grouped};
-use crate::live::Feed;
-use crate::route::Page;
+use crate::components::{
+    CopyButton, Icon, dynamic, empty_state, highlighted, level_mark, path_text, session_expiry, text_of,
+};
+use crate::format::{Level, UNKNOWN, format_number, identity_name};
+use crate::pages::list::{Column, List, Row, list_page, use_list};
+use crate::pages::session::session_page;
+use crate::router::Page;
+use crate::state::Stream;
 use crate::text;
-use crate::ui::duration::expiry;
-use crate::ui::empty::empty;
-use crate::ui::glow::glow;
-use crate::ui::icon::Icon;
-use crate::ui::part::part;
-use crate::ui::path::path_text;
-use crate::ui::sources::sources;
 
-/// The list, with one session beside it when one is chosen.
+const COLUMNS: &[Column<Row<Session>>] = &[
+    Column::untitled("c-marker", "State", |session| {
+        let state = move || {
+            session.with(|session| match session {
+                Some(session) if !session.holds.is_empty() => ("marker holds", "Holds"),
+                Some(session) if !session.waits.is_empty() => ("marker waits", "Waits for"),
+                _ => ("marker none", ""),
+            })
+        };
+        view! {
+            <span class=move || state().0 aria-hidden="true"></span>
+            <span class="hidden-label">{dynamic(move || state().1)}</span>
+        }
+        .into_any()
+    }),
+    Column::new("c-who fill", "Client name", |session| {
+        let name = |session: &Session| match session_identity(session) {
+            name if name == UNKNOWN => session.client_info.client.clone().unwrap_or(name),
+            name => name,
+        };
+        let is_disconnected = move || {
+            session.read().as_ref().is_some_and(|session| session.client_info.connected == Some(false))
+        };
+        let chip = move || {
+            is_disconnected().then(
+                || view! { <span class="chip warn" title=text::NOT_CONNECTED_HINT>"not connected"</span> },
+            )
+        };
+        view! { <span class="cut">{text_of(session, name)}</span> {dynamic(chip)} }.into_any()
+    }),
+    Column::new("c-session mono", "Session", |session| {
+        text_of(session, |session| session.session.to_string()).into_any()
+    }),
+    Column::new("c-client mono fill", "Client address", |session| {
+        text_of(session, |session| or_unknown(session.client_info.client.as_ref())).into_any()
+    }),
+    Column::new("c-server mono soft fill", "Server", |session| {
+        text_of(session, |session| or_unknown(session.client_info.server.as_ref())).into_any()
+    }),
+    Column::new("c-holds mono fill", "Holds", |session| lock_paths(session, |session| &session.holds)),
+    Column::new("c-waits mono fill", "Waits for", |session| lock_paths(session, |session| &session.waits)),
+    Column::new("c-behind right num", "Blocked sessions", |session: Row<Session>| {
+        highlighted(text_of(session, |session| format_number(u64::from(session.behind)))).into_any()
+    })
+    .hint(text::BEHIND_HINT)
+    .narrow("", " blocked"),
+    Column::new("c-own right num", "Ephemerals", |session| {
+        highlighted(text_of(session, |session| format_number(u64::from(session.ephemerals)))).into_any()
+    }),
+    Column::new("c-expires right", "Expires in", |session: Row<Session>| {
+        session_expiry(move || session.read().as_ref().map(|session| session.client_info.clone())).into_any()
+    })
+    .hint(text::EXPIRES_HINT)
+    .narrow("expires ", ""),
+];
+
 #[component]
 pub(crate) fn Sessions() -> impl IntoView {
-    let address = expect_context::<Address>();
-    let chosen = Memo::new(move |_| match address.place()?.page {
-        Page::Session(id) => Some(id),
-        _ => None,
+    let data = use_list(|query, limit| View::Sessions { query, limit });
+    let sources = Memo::new(move |_| {
+        data.view.read(|list: &SessionList| list.sources.clone()).filter(|_| data.view.is_ready())
     });
-    let close = move || {
-        if let Some(place) = beside(address, Page::Sessions) {
-            address.go(place);
-        }
-    };
-    let back = move || beside(address, Page::Sessions).map(|place| place.href());
-    view! {
-        <div class="split" class:open=move || chosen.get().is_some()>
-            <List chosen/>
-            {part(move || chosen.get().map(|id| super::session::session_page(id, back, close)))}
-        </div>
-    }
-}
-
-#[component]
-fn List(chosen: Memo<Option<String>>) -> impl IntoView {
-    let followed = list::follow(|query, limit| View::Sessions { query, limit });
-    let feed = followed.feed;
-    let told = Memo::new(move |_| {
-        feed.with(|content| match content {
-            Some(Content::Sessions(list)) if feed.is_ready() => Some(list.sources.clone()),
-            _ => None,
-        })
-    });
-    let listing = Listing {
+    let list = List {
         class: "t-sessions",
-        title: text::SESSIONS,
-        filter: (text::FILTER_SESSIONS, text::FILTER_SESSIONS_LABEL),
-        rows: |content| match content {
-            Content::Sessions(list) => {
-                Some((list.rows.iter().map(|row| row.session.to_string()).collect(), list.total))
-            }
-            _ => None,
+        title: "Sessions",
+        row_testid: "session-row",
+        filter: ("ID, address, name or path", "Filter sessions by ID, address, name or lock path"),
+        columns: COLUMNS,
+        keys: |list: &SessionList| {
+            (list.rows.iter().map(|session| session.session.to_string()).collect(), list.total)
         },
-        head,
-        none: || empty(Icon::Sessions, text::NO_SESSIONS_TITLE, text::NO_SESSIONS_BODY),
+        find: |list, id| {
+            let id = id.parse().ok()?;
+            list.rows.iter().find(|session| session.session == id).cloned()
+        },
+        page: Page::Session,
+        row_class: |_| "",
+        empty_state: || {
+            empty_state(Icon::SESSIONS, "No sessions with ephemeral znodes", text::NO_SESSIONS_BODY)
+        },
     };
-    let row = move |id: String, place: Signal<usize>| row(feed, id, place, chosen);
-    let notes = part(move || told.with(|told| told.as_ref().map(|told| sources(told))));
-    list::page(listing, followed, row, ().into_any(), notes.into_any())
+    let notes = dynamic(move || sources.read().as_ref().map(|sources| data_sources(sources)));
+    list_page(list, data, ().into_any(), notes.into_any(), session_page)
 }
 
-fn head() -> AnyView {
-    view! {
-        <div class="row head" role="row" aria-rowindex="1">
-            <span class="c-knot" role="columnheader"><span class="hidden-label">{text::STATE}</span></span>
-            <span class="c-who" role="columnheader">{text::WHO}</span>
-            <span class="c-session" role="columnheader">{text::SESSION}</span>
-            <span class="c-client" role="columnheader">{text::CLIENT}</span>
-            <span class="c-server" role="columnheader">{text::SERVER}</span>
-            <span class="c-holds" role="columnheader">{text::HOLDS}</span>
-            <span class="c-waits" role="columnheader">{text::WAITS_FOR}</span>
-            <span class="c-behind right" role="columnheader" title=text::BEHIND_HINT>{text::BEHIND}</span>
-            <span class="c-own right" role="columnheader">{text::EPHEMERALS}</span>
-            <span class="c-expires right" role="columnheader" title=text::EXPIRES_HINT>{text::EXPIRES}</span>
-        </div>
-    }
-    .into_any()
-}
-
-/// What a session calls itself; unknown where it does not.
-pub(super) fn identity(session: &Session) -> String {
-    let named = session.identity.as_deref().filter(|identity| !identity.trim().is_empty());
-    named.map_or_else(|| UNKNOWN.to_owned(), visible_text)
-}
-
-fn row(feed: Feed, id: String, place: Signal<usize>, chosen: Memo<Option<String>>) -> AnyView {
-    let at = id.clone();
-    let session = list::shown(feed, move |content| match content {
-        Content::Sessions(list) => {
-            let wanted = at.parse().ok()?;
-            list.rows.iter().find(|row| row.session == wanted).cloned()
-        }
-        _ => None,
-    });
-    let read = move |what: fn(&Session) -> String| {
-        Signal::derive(move || session.with(|session| session.as_ref().map(what).unwrap_or_default()))
-    };
-    let shown = id.clone();
-    let (open, is_chosen) = list::opening(Page::Session(id.clone()), id.clone(), chosen);
-    let open_by_key = open.clone();
-    // One lock by its path, several by how many there are.
-    let locks = move |which: fn(&Session) -> &Vec<zooscope_protocol::ZnodePath>| {
-        let paths = Memo::new(move |_| {
-            session.with(|session| session.as_ref().map(|session| which(session).clone()).unwrap_or_default())
-        });
-        move || {
-            paths.with(|paths| match paths.as_slice() {
-                [] => view! { <span class="quiet">{UNKNOWN}</span> }.into_any(),
-                [one] => path_text(one.as_str()).into_any(),
-                [first, rest @ ..] => view! {
-                    {path_text(first.as_str())} <span class="more">{text::and_more(rest.len() as u32)}</span>
-                }
-                .into_any(),
-            })
-        }
-    };
-    let knot = move || {
-        session.with(|session| match session {
-            Some(session) if !session.holds.is_empty() => ("knot holds", text::HOLDS),
-            Some(session) if !session.waits.is_empty() => ("knot waits", text::WAITS_FOR),
-            _ => ("knot none", ""),
+/// The path of a single lock, otherwise also the number of others.
+fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> AnyView {
+    let paths =
+        Memo::new(move |_| session.read().as_ref().map(|session| locks(session).clone()).unwrap_or_default());
+    let view = move || {
+        paths.with(|paths| match paths.as_slice() {
+            [] => view! { <span class="quiet">{UNKNOWN}</span> }.into_any(),
+            [one] => path_text(one.as_str()).into_any(),
+            [first, rest @ ..] => view! {
+                {path_text(first.as_str())} <span class="more">{text::and_more(rest.len() as u32)}</span>
+            }
+            .into_any(),
         })
     };
-    let away = move || {
-        let away = session
-            .with(|session| session.as_ref().is_some_and(|session| session.peer.connected == Some(false)));
-        away.then(
-            || view! { <span class="chip warn" title=text::NOT_CONNECTED_HINT>{text::NOT_CONNECTED}</span> },
-        )
+    dynamic(view).into_any()
+}
+
+fn or_unknown(value: Option<&String>) -> String {
+    value.cloned().unwrap_or_else(|| UNKNOWN.to_owned())
+}
+
+pub(crate) fn session_identity(session: &Session) -> String {
+    identity_name(session.identity.as_deref()).unwrap_or_else(|| UNKNOWN.to_owned())
+}
+
+pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
+    if sources.is_empty() {
+        let is_past = expect_context::<Stream>().clock.moment.with(Option::is_some);
+        let text = if is_past { text::CLIENTS_RECORDED } else { "No server has been queried yet." };
+        return view! { <p class="sources quiet" data-testid="sources">{text}</p> }.into_any();
+    }
+    let source_view = |source: &SessionSource| {
+        let has_no_data = source.by == SourceKind::Nothing;
+        view! {
+            <span class="source">
+                <span class="mono">{source.server.clone()}</span> " "
+                <span class="quiet">{text::source_name(source.by)}</span>
+                {(source.problem.is_some() || has_no_data).then(|| level_mark(Level::Watch))}
+            </span>
+        }
     };
+    // Servers often lack the same permission.
+    let mut problems: Vec<&str> = sources.iter().filter_map(|source| source.problem.as_deref()).collect();
+    problems.dedup();
+    let problem = |sentence: &str| {
+        view! {
+            <li class="problem">
+                {level_mark(Level::Watch)} <span class="grow">{sentence.to_owned()}</span>
+                <CopyButton value=sentence.to_owned() what="message"/>
+            </li>
+        }
+    };
+    let problems: Vec<_> = problems.into_iter().map(problem).collect();
     view! {
-        <div
-            class="row"
-            class:chosen=is_chosen
-            role="row"
-            tabindex="0"
-            data-row=""
-            data-testid="session-row"
-            data-session=id
-            aria-rowindex=move || (place.get() + 2).to_string()
-            aria-selected=move || is_chosen.get().to_string()
-            on:click=move |_| open()
-            on:keydown=move |event| {
-                if event.key() == "Enter" {
-                    open_by_key();
-                }
-            }
-        >
-            <span class="c-knot" role="gridcell">
-                <span class=move || knot().0 aria-hidden="true"></span>
-                <span class="hidden-label">{part(move || knot().1)}</span>
-            </span>
-            <span class="c-who" role="gridcell">
-                <span class="cut">{read(|session| match identity(session) {
-                    name if name == UNKNOWN => session.peer.client.clone().unwrap_or(name),
-                    name => name,
-                })}</span>
-                {part(away)}
-            </span>
-            <span class="c-session mono" role="gridcell">{shown}</span>
-            <span class="c-client mono" role="gridcell">
-                {read(|session| session.peer.client.clone().unwrap_or_else(|| UNKNOWN.to_owned()))}
-            </span>
-            <span class="c-server mono soft" role="gridcell">
-                {read(|session| session.peer.server.clone().unwrap_or_else(|| UNKNOWN.to_owned()))}
-            </span>
-            <span class="c-holds mono" role="gridcell">{part(locks(|session| &session.holds))}</span>
-            <span class="c-waits mono" role="gridcell">{part(locks(|session| &session.waits))}</span>
-            <span class="c-behind right num" role="gridcell">
-                {glow(read(|session| grouped(u64::from(session.behind))))}
-                <span class="only-narrow quiet">" " {text::BLOCKED_WORD}</span>
-            </span>
-            <span class="c-own right num" role="gridcell">{glow(read(|session| grouped(u64::from(session.ephemerals))))}</span>
-            <span class="c-expires right" role="gridcell">
-                <span class="only-narrow quiet">{text::EXPIRES_NARROW}</span>
-                {expiry(move || session.with(|session| session.as_ref().map(|session| session.peer.clone())))}
-            </span>
+        <div class="sources" data-testid="sources">
+            <p class="dots">{sources.iter().map(source_view).collect_view()}</p>
+            {(!problems.is_empty()).then(|| view! { <ul class="problems">{problems}</ul> })}
         </div>
     }
     .into_any()

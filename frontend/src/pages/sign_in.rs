@@ -1,98 +1,93 @@
-//! The sign-in page. It shows how one signs in, and nothing of the console, its version or who has an account.
+//! The sign-in page. It must not reveal anything about the console, its version or its users.
 
 use leptos::html::Input;
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::AuthMode;
-use zooscope_protocol::access::NotIn;
-use zooscope_protocol::api::{Login, LoginOffer};
+use zooscope_protocol::api::{LoginMethod, LoginRequest};
+use zooscope_protocol::auth::SignInError;
 
-use crate::api::{self, Failure};
-use crate::prefs;
-use crate::route::{encode, sign_in};
-use crate::text;
-use crate::ui::badge;
-use crate::ui::empty::skeleton;
-use crate::ui::icon::{Icon, sized};
-use crate::ui::part::part;
+use crate::api::ApiError;
+use crate::components::{Icon, dynamic, error_message, sized, skeleton};
+use crate::router::{encode, parse_sign_in_error, return_url};
+use crate::state::theme;
+use crate::{api, text};
 
-/// The page.
 #[component]
 pub(crate) fn SignIn() -> impl IntoView {
-    prefs::theme();
-    document().set_title(&format!("{} · {}", text::SIGN_IN, text::PRODUCT));
-    let offer = RwSignal::new(None::<Result<LoginOffer, Failure>>);
-    let known = RwSignal::new(false);
-    let ask = move || {
-        offer.set(None);
+    theme();
+    document().set_title("Sign in · Zooscope");
+    let method = RwSignal::new(None::<Result<LoginMethod, ApiError>>);
+    let already_signed_in = RwSignal::new(false);
+    let load_method = move || {
+        method.set(None);
         spawn_local(async move {
-            // Whoever is known already has nothing to do here, but to read why they were led here.
+            // Signed-in users are redirected, unless there is an error to read.
             if api::session().await.is_ok() {
-                if why().is_none() { go_back() } else { known.set(true) }
+                if sign_in_error().is_none() { leave_sign_in_page() } else { already_signed_in.set(true) }
             } else {
-                offer.set(Some(api::login_offer().await));
+                method.set(Some(api::login_offer().await));
             }
         });
     };
-    ask();
-    let way = move || {
-        if known.get() {
-            return open_console();
+    load_method();
+    let content = move || {
+        if already_signed_in.get() {
+            return open_console_button();
         }
-        offer.with(|offer| match offer {
+        method.with(|method| match method {
             None => skeleton(3),
-            Some(Err(failure)) => dead_end(text::SIGN_IN_UNREACHABLE, failure.sentence(), ask),
-            Some(Ok(offer)) => match (offer.mode, &offer.start) {
-                (AuthMode::Oidc, Some(start)) => provider(start),
-                (AuthMode::Proxy, _) => {
-                    dead_end(text::SIGN_IN_PROXY, text::SIGN_IN_PROXY_BODY.to_owned(), ask)
-                }
+            Some(Err(error)) => unavailable("The console does not answer", error.message(), load_method),
+            Some(Ok(method)) => match (method.mode, &method.start) {
+                (AuthMode::Oidc, Some(start)) => provider_link(start),
+                (AuthMode::Proxy, _) => unavailable(
+                    "Not signed in by the proxy",
+                    text::SIGN_IN_PROXY_BODY.to_owned(),
+                    load_method,
+                ),
                 (AuthMode::None, _) => {
-                    dead_end(text::SIGN_IN_NONE, text::SIGN_IN_NONE_BODY.to_owned(), go_back)
+                    unavailable("Sign-in is disabled", text::SIGN_IN_NONE_BODY.to_owned(), leave_sign_in_page)
                 }
-                _ => password().into_any(),
+                _ => password_form().into_any(),
             },
         })
     };
     view! {
-        <main class="door" data-testid="sign-in">
-            <div class="door-card">
-                <h1 class="door-brand">{sized(Icon::Logo, "28")} {text::PRODUCT}</h1>
-                {why().map(|why| view! { <div role="alert" data-testid="sign-in-why">{badge::said(text::not_in(why))}</div> })}
-                {part(way)}
+        <main class="sign-in-page" data-testid="sign-in">
+            <div class="sign-in-card">
+                <h1 class="sign-in-brand">{sized(Icon::LOGO, "28")} "Zooscope"</h1>
+                {sign_in_error().map(|reason| view! { <div role="alert" data-testid="sign-in-why">{error_message(text::sign_in_error(reason))}</div> })}
+                {dynamic(content)}
             </div>
         </main>
     }
 }
 
-/// Leads to where the page was come to from, loaded anew.
-fn go_back() {
+fn leave_sign_in_page() {
     let location = window().location();
-    let back = sign_in::back(&location.search().unwrap_or_default());
+    let back = return_url(&location.search().unwrap_or_default());
     let _ = location.replace(&back);
 }
 
-fn why() -> Option<NotIn> {
-    sign_in::why(&window().location().search().unwrap_or_default())
+fn sign_in_error() -> Option<SignInError> {
+    parse_sign_in_error(&window().location().search().unwrap_or_default())
 }
 
-/// Who is known all the same goes on from here.
-fn open_console() -> AnyView {
+fn open_console_button() -> AnyView {
     view! {
-        <div class="door-form">
-            <button type="button" class="button" autofocus=true on:click=move |_| go_back()>{text::OPEN_CONSOLE}</button>
+        <div class="sign-in-form">
+            <button type="button" class="button" autofocus=true on:click=move |_| leave_sign_in_page()>"Open console"</button>
         </div>
     }
     .into_any()
 }
 
-/// Signing in with a name and a password.
-fn password() -> impl IntoView {
+fn password_form() -> impl IntoView {
     let user = NodeRef::<Input>::new();
-    let word = NodeRef::<Input>::new();
+    let password = NodeRef::<Input>::new();
     let working = RwSignal::new(false);
-    let said = RwSignal::new(None::<String>);
-    // What a password manager fills in is in the field and not always in an event, so the fields are read when they are sent.
+    let message = RwSignal::new(None::<String>);
+    // Password managers may fill in fields without an event. Read the fields on submit.
     let read =
         move |field: NodeRef<Input>| field.get_untracked().map(|field| field.value()).unwrap_or_default();
     let submit = move |event: web_sys::SubmitEvent| {
@@ -100,38 +95,38 @@ fn password() -> impl IntoView {
         if working.get_untracked() {
             return;
         }
-        let body = Login { user: read(user).trim().to_owned(), password: read(word) };
+        let body = LoginRequest { user: read(user).trim().to_owned(), password: read(password) };
         if body.user.is_empty() || body.password.is_empty() {
-            said.set(Some(text::NEEDS_USER_AND_PASSWORD.to_owned()));
-            focus(if body.user.is_empty() { user } else { word });
+            message.set(Some("Enter your user name and password.".to_owned()));
+            focus_field(if body.user.is_empty() { user } else { password });
             return;
         }
         working.set(true);
         spawn_local(async move {
             match api::sign_in(&body).await {
-                Ok(_) => go_back(),
-                Err(failure) => {
+                Ok(_) => leave_sign_in_page(),
+                Err(error) => {
                     working.set(false);
-                    said.set(Some(failure.sentence()));
-                    if let Some(word) = word.get_untracked() {
-                        word.set_value("");
+                    message.set(Some(error.message()));
+                    if let Some(password) = password.get_untracked() {
+                        password.set_value("");
                     }
-                    focus(word);
+                    focus_field(password);
                 }
             }
         });
     };
-    // The attribute is heeded only in a page that is being loaded.
+    // Browsers ignore `autofocus` after the page has loaded.
     Effect::new(move || {
         if let Some(user) = user.get() {
             let _ = user.focus();
         }
     });
-    let problem = move || said.get().map(|said| badge::said(&said));
+    let problem = move || message.get().map(|message| error_message(&message));
     view! {
-        <form class="sheet-form door-form" method="post" on:submit=submit aria-label=text::SIGN_IN>
+        <form class="sheet-form sign-in-form" method="post" on:submit=submit aria-label="Sign in">
             <label>
-                <span>{text::USER}</span>
+                <span>"User name"</span>
                 <input
                     node_ref=user
                     name="username"
@@ -144,9 +139,9 @@ fn password() -> impl IntoView {
                 />
             </label>
             <label>
-                <span>{text::PASSWORD}</span>
+                <span>"Password"</span>
                 <input
-                    node_ref=word
+                    node_ref=password
                     type="password"
                     name="password"
                     autocomplete="current-password"
@@ -155,48 +150,46 @@ fn password() -> impl IntoView {
                     data-testid="sign-in-password"
                 />
             </label>
-            <div id="sign-in-said" role="alert" data-testid="sign-in-said">{part(problem)}</div>
+            <div id="sign-in-said" role="alert" data-testid="sign-in-said">{dynamic(problem)}</div>
             <button
                 type="submit"
                 class="button solid"
                 data-testid="sign-in-button"
                 aria-disabled=move || working.get().to_string()
             >
-                {part(move || if working.get() { text::SIGNING_IN } else { text::SIGN_IN })}
+                {dynamic(move || if working.get() { "Signing in…" } else { "Sign in" })}
             </button>
         </form>
     }
 }
 
-fn focus(field: NodeRef<Input>) {
+fn focus_field(field: NodeRef<Input>) {
     if let Some(field) = field.get_untracked() {
         let _ = field.focus();
     }
 }
 
-/// Signing in at an OpenID provider, which the browser goes to and comes back from.
-fn provider(start: &str) -> AnyView {
-    let back = sign_in::back(&window().location().search().unwrap_or_default());
+fn provider_link(start: &str) -> AnyView {
+    let back = return_url(&window().location().search().unwrap_or_default());
     let href = format!("{start}?back={}", encode(&back, true));
     view! {
-        <div class="door-form">
-            <p class="soft">{text::SIGN_IN_PROVIDER_BODY}</p>
+        <div class="sign-in-form">
+            <p class="soft">"Sign in with your organisation's account."</p>
             <a class="button solid" href=href autofocus=true data-testid="sign-in-provider">
-                {text::SIGN_IN_PROVIDER}
+                "Continue to the identity provider"
             </a>
         </div>
     }
     .into_any()
 }
 
-/// Nobody signs in on this page: why, and what to do.
-fn dead_end(title: &'static str, body: String, go_on: impl Fn() + 'static) -> AnyView {
+fn unavailable(title: &'static str, body: String, press: impl Fn() + 'static) -> AnyView {
     view! {
-        <div class="door-form" data-testid="sign-in-dead-end">
+        <div class="sign-in-form" data-testid="sign-in-dead-end">
             <h2>{title}</h2>
             <p class="soft">{body}</p>
-            <button type="button" class="button" autofocus=true on:click=move |_| go_on()>
-                {if title == text::SIGN_IN_NONE { text::OPEN_CONSOLE } else { text::TRY_AGAIN }}
+            <button type="button" class="button" autofocus=true on:click=move |_| press()>
+                {if title == "Sign-in is disabled" { "Open console" } else { "Try again" }}
             </button>
         </div>
     }

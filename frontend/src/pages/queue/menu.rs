@@ -1,186 +1,154 @@
-//! All that can be done to one item, each with why it cannot.
+//! All actions on one item, each with the reason why it is disabled.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{DeadLetter, Due, GiveBack, Place, Requeue, Return};
+use zooscope_protocol::action::{DeadLetter, Due, GiveBack, QueueEnd, Requeue, ReturnPosition};
 use zooscope_protocol::{Action, Item, Target, Timestamp};
 
-use super::desk::Desk;
-use crate::address::Address;
-use crate::review::{Reviews, item_seen};
+use crate::components::{Icon, after_dialog_closes, dialog_head, icon, menu_choice, modal, name_text};
+use crate::pages::queue::context::QueueContext;
+use crate::router::Router;
+use crate::state::{Reviews, item_identity};
 use crate::text;
-use crate::ui::dialog::{head, modal};
-use crate::ui::icon::{Icon, icon};
-use crate::ui::part::part;
-use crate::ui::path::name_text;
 
-/// The button that opens the menu of an item.
-pub(super) fn menu_button(desk: Desk, name: String) -> impl IntoView {
+pub(crate) fn menu_button(context: QueueContext, name: String) -> impl IntoView {
     view! {
         <button
             type="button"
             class="icon-button small"
-            aria-label=text::MORE_ACTIONS
-            title=text::MORE_ACTIONS
+            aria-label="All actions on this item"
+            title="All actions on this item"
             aria-haspopup="dialog"
             data-testid="item-menu-button"
             on:click=move |event| {
                 event.stop_propagation();
-                desk.menu.set(Some(name.clone()));
+                context.menu_item.set(Some(name.clone()));
             }
             on:keydown=|event| event.stop_propagation()
         >
-            {icon(Icon::More)}
+            {icon(Icon::MORE)}
         </button>
     }
 }
 
-/// The menu of the item that is chosen, if one is.
-pub(super) fn item_menu(desk: Desk) -> impl IntoView {
-    move || desk.menu.get().map(|name| untrack(|| menu(desk, name)))
+pub(crate) fn item_menu(context: QueueContext) -> impl IntoView {
+    move || context.menu_item.get().map(|name| untrack(|| menu_dialog(context, name)))
 }
 
-/// One of the things that can be done.
-struct Entry {
-    testid: &'static str,
-    deed: &'static str,
-    words: &'static str,
-}
+/// Test ID, permission and label.
+type MenuEntry = [&'static str; 3];
 
-fn menu(desk: Desk, name: String) -> AnyView {
-    let at = name.clone();
-    let item = Memo::new(move |_| desk.item(&at));
-    let acted_on = desk.acted_on(item);
-    let close = move || desk.menu.set(None);
-    let idle = |item: &Item| item.taken_by.is_some().then_some(text::TAKEN_HINDRANCE);
-    let taken = move |item: &Item| match item.taken_by {
+fn menu_dialog(context: QueueContext, name: String) -> AnyView {
+    let item_name = name.clone();
+    let item = Memo::new(move |_| context.item(&item_name));
+    let actionable = context.actionable_item(item);
+    let close = move || context.menu_item.set(None);
+    let refuse_taken = |item: &Item| item.taken_by.is_some().then_some(text::ITEM_TAKEN);
+    let refuse_not_taken = move |item: &Item| match item.taken_by {
         Some(_) => None,
-        None if desk.queue.with(|queue| queue.as_ref().is_some_and(|queue| queue.in_flight.is_none())) => {
-            Some(text::LEAVES_NO_MARK)
+        None if context.queue.read().as_ref().is_some_and(|queue| queue.in_flight.is_none()) => {
+            Some("Consumers of this queue do not record which items they take.")
         }
-        None => Some(text::NOT_TAKEN),
+        None => Some("No consumer has taken this item."),
     };
-    let entry = |testid, deed, words| Entry { testid, deed, words };
-    let requeue = |target: Target| Requeue::from(target);
-    let letters = desk.is_letters();
-    let body = if letters {
-        let replay = entry("item-replay", "replay", text::PUT_BACK);
-        let delete = entry("item-delete", "delete", text::DELETE_ITEM);
+    let delete = ["item-delete", "delete", "Delete…"];
+    let body = if context.is_dead_letter_queue() {
+        let replay = ["item-replay", "replay", "Put back into its queue…"];
         view! {
-            {choice(desk, item, replay, |_| None, |target| Some(Action::Replay(target)))}
-            {choice(desk, item, delete, |_| None, |target| Some(Action::Delete(target)))}
+            {item_choice(context, item, replay, |_| None, |target| Some(Action::Replay(target)))}
+            {item_choice(context, item, delete, |_| None, |target| Some(Action::Delete(target)))}
         }
         .into_any()
     } else {
-        let give_back = |target, to| Some(Action::GiveBack(GiveBack { target, to, force: false }));
+        let change = |entry: MenuEntry, action: fn(Target) -> Action| {
+            item_choice(context, actionable, entry, refuse_taken, move |target| Some(action(target)))
+        };
+        let give_back = |entry: MenuEntry, to: ReturnPosition| {
+            item_choice(context, item, entry, refuse_not_taken, move |target| {
+                Some(Action::GiveBack(GiveBack { target, to, force: false }))
+            })
+        };
         view! {
-            {choice(desk, acted_on, entry("item-tail", "requeue", text::TO_TAIL), idle, move |target| {
-                Some(Action::Requeue(requeue(target)))
+            {change(["item-tail", "requeue", "Move to the end…"], |target| Action::Requeue(target.into()))}
+            {change(["item-head", "requeue", "Move to the front…"], |target| {
+                Action::Requeue(Requeue { to: QueueEnd::Head, ..target.into() })
             })}
-            {choice(desk, acted_on, entry("item-head", "requeue", text::TO_HEAD), idle, move |target| {
-                Some(Action::Requeue(Requeue { to: Place::Head, ..requeue(target) }))
+            {priority_choice(context, actionable)}
+            {delay_choices(context, actionable)}
+            {give_back(["item-give_back", "give_back", "Return to its old position…"], ReturnPosition::Same)}
+            {give_back(["item-give_back-tail", "give_back", "Return to the end…"], ReturnPosition::Tail)}
+            {change(["item-dead_letter", "dead_letter", "Set aside…"], |target| {
+                Action::DeadLetter(DeadLetter { target, to: None })
             })}
-            {priority(desk, acted_on)}
-            {time(desk, acted_on)}
-            {choice(desk, item, entry("item-give_back", "give_back", text::GIVE_BACK), taken, move |target| {
-                give_back(target, Return::Same)
-            })}
-            {choice(desk, item, entry("item-give_back-tail", "give_back", text::GIVE_BACK_TAIL), taken, move |target| {
-                give_back(target, Return::Tail)
-            })}
-            {choice(desk, acted_on, entry("item-dead_letter", "dead_letter", text::SET_ASIDE), idle, |target| {
-                Some(Action::DeadLetter(DeadLetter { target, to: None }))
-            })}
-            {choice(desk, acted_on, entry("item-delete", "delete", text::DELETE_ITEM), idle, |target| {
-                Some(Action::Delete(target))
-            })}
+            {change(delete, Action::Delete)}
         }
         .into_any()
     };
     let content = view! {
         <div class="card">
-            {head(view! { <h2 class="mono item-name" title=name.clone()>{name_text(&name)}</h2> }, close)}
+            {dialog_head(view! { <h2 class="mono item-name" title=name.clone()>{name_text(&name)}</h2> }, close)}
             <div class="item-choices">{body}</div>
         </div>
     };
-    modal("ask", text::MORE_ACTIONS, "item-menu", close, content.into_any()).into_any()
+    modal("ask", "All actions on this item", "item-menu", close, content)
 }
 
-/// A button with its reason below it when it cannot be pressed.
-fn choice(
-    desk: Desk,
+fn item_choice(
+    context: QueueContext,
     item: Memo<Option<Item>>,
-    Entry { testid, deed, words }: Entry,
-    hindrance: impl Fn(&Item) -> Option<&'static str> + Send + Sync + 'static,
+    [testid, permission, label]: MenuEntry,
+    item_reason: impl Fn(&Item) -> Option<&'static str> + Send + Sync + 'static,
     action: impl Fn(Target) -> Option<Action> + 'static,
 ) -> impl IntoView {
     let reviews = expect_context::<Reviews>();
-    let address = expect_context::<Address>();
-    let why = Memo::new(move |_| {
-        desk.hindrance(deed).or_else(|| {
-            item.with(|item| match item {
-                None => Some(text::ITEM_GONE.to_owned()),
-                Some(item) => hindrance(item).map(str::to_owned),
-            })
+    let router = expect_context::<Router>();
+    let disabled_reason = Memo::new(move |_| {
+        context.action_disabled_reason(permission).or_else(|| {
+            let item = item.read();
+            item.as_ref().map_or(Some(text::ITEM_GONE), &item_reason).map(str::to_owned)
         })
     });
-    let press = move |_| {
-        let (Some(here), Some(item)) = (address.here(), item.get_untracked()) else { return };
-        let seen = item_seen(&item);
+    let press = move || {
+        let (Some(route), Some(item)) = (router.route_untracked(), item.get_untracked()) else { return };
+        let seen = item_identity(&item);
         let Some(action) = action(seen.target()) else { return };
-        let queue = desk.path.get_value();
-        desk.menu.set(None);
-        after(move || reviews.begin(&here.cluster, &queue, action, Some(seen)));
+        let queue = context.path.get_value();
+        context.menu_item.set(None);
+        after_dialog_closes(move || reviews.open_review(&route.cluster, &queue, action, Some(seen)));
     };
-    view! {
-        <div class="item-choice">
-            <button
-                type="button"
-                class="button"
-                data-testid=testid
-                prop:disabled=move || why.with(Option::is_some)
-                aria-description=move || why.get()
-                on:click=press
-            >
-                {words}
-            </button>
-            {part(move || why.get().map(|why| view! { <span class="soft">{why}</span> }))}
-        </div>
-    }
+    menu_choice(testid, label, disabled_reason, press)
 }
 
-/// Another priority.
-fn priority(desk: Desk, item: Memo<Option<Item>>) -> impl IntoView {
-    let now = item.with_untracked(|item| item.as_ref().and_then(|item| item.priority));
-    let typed = RwSignal::new(now.map(|now| now.to_string()).unwrap_or_default());
-    let number = move || typed.with(|typed| typed.trim().parse::<i32>().ok());
-    let hindrance = move |item: &Item| {
-        if !desk.has_priorities() {
-            Some(text::NO_PRIORITIES)
+fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
+    let current = item.read_untracked().as_ref().and_then(|item| item.priority);
+    let typed = RwSignal::new(current.map(|current| current.to_string()).unwrap_or_default());
+    let number = move || typed.read().trim().parse::<i32>().ok();
+    let item_reason = move |item: &Item| {
+        if !context.supports_priorities() {
+            Some("This queue does not support priorities.")
         } else if item.taken_by.is_some() {
-            Some(text::TAKEN_HINDRANCE)
+            Some(text::ITEM_TAKEN)
         } else {
-            number().is_none().then_some(text::NO_NUMBER)
+            number().is_none().then_some("Enter a whole number.")
         }
     };
-    let entry = Entry { testid: "item-priority", deed: "requeue", words: text::WITH_PRIORITY };
-    let field = desk.has_priorities().then(|| {
+    let entry = ["item-priority", "requeue", "Change priority…"];
+    let field = context.supports_priorities().then(|| {
         view! {
             <input
                 type="number"
                 step="1"
                 class="num"
-                aria-label=text::NEW_PRIORITY
-                title=text::NEW_PRIORITY
+                aria-label="Priority (lower runs first)"
+                title="Priority (lower runs first)"
                 data-testid="item-priority-field"
-                prop:value=move || typed.get()
-                on:input=move |event| typed.set(event_target_value(&event))
+                bind:value=typed
             />
         }
     });
     view! {
         <div class="item-with">
             {field}
-            {choice(desk, item, entry, hindrance, move |target| {
+            {item_choice(context, item, entry, item_reason, move |target| {
                 let priority = untrack(number);
                 Some(Action::Requeue(Requeue { priority: Some(priority?), ..target.into() }))
             })}
@@ -188,55 +156,48 @@ fn priority(desk: Desk, item: Memo<Option<Item>>) -> impl IntoView {
     }
 }
 
-/// Another time, or now.
-fn time(desk: Desk, item: Memo<Option<Item>>) -> impl IntoView {
+fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
     let typed = RwSignal::new(String::new());
-    let moment = move || typed.with(|typed| local_time(typed));
+    let time = move || parse_local_time(&typed.read());
     let timed = move |item: &Item, missing: bool| {
-        if !desk.has_times() {
-            Some(text::NO_TIMES)
+        if !context.supports_delays() {
+            Some("This queue does not support delays.")
         } else if item.taken_by.is_some() {
-            Some(text::TAKEN_HINDRANCE)
+            Some(text::ITEM_TAKEN)
         } else {
-            missing.then_some(text::NO_TIME)
+            missing.then_some("Enter a date and time.")
         }
     };
-    let now = Entry { testid: "item-now", deed: "requeue", words: text::RUN_NOW };
-    let at = Entry { testid: "item-time", deed: "requeue", words: text::WITH_TIME };
+    let now_entry = ["item-now", "requeue", "Make available now…"];
+    let time_entry = ["item-time", "requeue", "Delay until this time…"];
     let due = |target: Target, due| Some(Action::Requeue(Requeue { not_before: Some(due), ..target.into() }));
-    let with_time = desk.has_times().then(|| {
+    let with_time = context.supports_delays().then(|| {
         view! {
             <div class="item-with">
                 <input
                     type="datetime-local"
-                    aria-label=text::NEW_TIME
-                    title=text::NEW_TIME
+                    aria-label="Not before (local time)"
+                    title="Not before (local time)"
                     data-testid="item-time-field"
-                    prop:value=move || typed.get()
-                    on:input=move |event| typed.set(event_target_value(&event))
+                    bind:value=typed
                 />
-                {choice(desk, item, at, move |item| timed(item, moment().is_none()), move |target| {
-                    due(target, Due::At(untrack(moment)?))
+                {item_choice(context, item, time_entry, move |item| timed(item, time().is_none()), move |target| {
+                    due(target, Due::At(untrack(time)?))
                 })}
             </div>
         }
     });
     view! {
-        {choice(desk, item, now, move |item| timed(item, false), move |target| due(target, Due::Now))}
+        {item_choice(context, item, now_entry, move |item| timed(item, false), move |target| due(target, Due::Now))}
         {with_time}
     }
 }
 
-/// What a field of the browser for a day and a time says, which is in the zone of whoever types.
-pub(super) fn local_time(typed: &str) -> Option<Timestamp> {
-    if typed.is_empty() {
+/// Reads the value of a `datetime-local` field.
+pub(crate) fn parse_local_time(text: &str) -> Option<Timestamp> {
+    if text.is_empty() {
         return None;
     }
-    let millis = js_sys::Date::new(&typed.into()).get_time();
+    let millis = js_sys::Date::new(&text.into()).get_time();
     millis.is_finite().then_some(Timestamp(millis as i64))
-}
-
-/// Does something when a dialog that closes now has given the focus back, so that the next one gives it back to there too.
-pub(super) fn after(then: impl FnOnce() + 'static) {
-    request_animation_frame(move || request_animation_frame(then));
 }

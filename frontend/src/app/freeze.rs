@@ -1,0 +1,106 @@
+//! Stopping all actions, and resuming them.
+
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::api::FreezeBody;
+
+use crate::components::{
+    Icon, dialog_head, dynamic, error_message, guarded_button, icon, is_reason_missing, modal, prose,
+};
+use crate::state::{CurrentUser, global_disabled_reason};
+use crate::{api, text};
+
+/// `Some(true)` while the dialog for stopping is open, `Some(false)` for resuming.
+pub(crate) type FreezeDialogState = RwSignal<Option<bool>>;
+
+pub(crate) fn freeze_disabled_reason(on: bool) -> impl Fn() -> Option<String> + Copy + Send + Sync {
+    global_disabled_reason(if on { "freeze" } else { "thaw" })
+}
+
+#[component]
+pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
+    let user = expect_context::<CurrentUser>();
+    let reason = Memo::new(move |_| user.freeze_reason());
+    dynamic(move || {
+        reason.get().map(|reason| {
+            view! {
+                <div class="frozen" role="alert" data-testid="frozen">
+                    {icon(Icon::STOP)}
+                    <p class="grow">
+                        <span class="strong">"All actions are stopped"</span> " · " {prose(&reason)}
+                    </p>
+                    {guarded_button("thaw-button", "Resume actions…", freeze_disabled_reason(false), move || {
+                        freeze_dialog_state.set(Some(false));
+                    })}
+                </div>
+            }
+        })
+    })
+}
+
+pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    let (title, body, label) = if on {
+        ("Stop all actions", text::FREEZE_BODY, "Stop all actions")
+    } else {
+        ("Resume actions", "All users can execute actions again.", "Resume actions")
+    };
+    let reason = RwSignal::new(String::new());
+    let working = RwSignal::new(false);
+    let message = RwSignal::new(None::<String>);
+    let close = move || freeze_dialog_state.set(None);
+    let missing = move || is_reason_missing(reason);
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if missing() || working.get_untracked() {
+            return;
+        }
+        working.set(true);
+        spawn_local(async move {
+            let body = FreezeBody { on, reason: reason.get_untracked().trim().to_owned() };
+            match api::freeze(&body).await {
+                Ok(session) => {
+                    user.set_session(session);
+                    let _ = freeze_dialog_state.try_set(None);
+                }
+                Err(error) => {
+                    let _ = working.try_set(false);
+                    let _ = message.try_set(Some(error.message()));
+                }
+            }
+        });
+    };
+    let problem = move || message.get().map(|message| error_message(&message));
+    let content = view! {
+        <form class="card sheet-form plain" on:submit=submit>
+            {dialog_head(view! { <h2>{title}</h2> }, close)}
+            <p class="soft">{body}</p>
+            <label>
+                <span>"Reason, for the audit log"</span>
+                <textarea
+                    rows="2"
+                    maxlength="500"
+                    required=true
+                    autofocus=true
+                    placeholder="What happened?"
+                    data-testid="freeze-reason"
+                    bind:value=reason
+                ></textarea>
+            </label>
+            <div role="alert">{dynamic(problem)}</div>
+            <div class="sheet-actions">
+                <button
+                    type="submit"
+                    class="button"
+                    class:danger=on
+                    data-testid="freeze-execute"
+                    prop:disabled=move || missing() || working.get()
+                >
+                    {label}
+                </button>
+                <span class="soft" aria-live="polite">{dynamic(move || missing().then_some("Enter a reason."))}</span>
+            </div>
+        </form>
+    };
+    modal("ask", title, "freeze-dialog", close, content)
+}

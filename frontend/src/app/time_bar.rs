@@ -1,0 +1,183 @@
+//! The bar above pages that show the past.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::Incident;
+
+use crate::components::{
+    Icon, dynamic, icon, latest, level_mark, level_of, local_and_utc, option_control, short_time, time_axis,
+    time_chart,
+};
+use crate::router::{Page, Router, SPAN};
+use crate::state::{CHART_SPANS, History, Stream, utc_offset_minutes};
+use crate::text;
+use crate::timeline::{Shape, frame, gap_sides, total_shape};
+
+/// The page follows the scrubber when it has stopped for this long.
+const DRAG_PAUSE: Duration = Duration::from_millis(120);
+const AXIS_LABELS: i64 = 9;
+
+#[component]
+pub(crate) fn TimeBar() -> impl IntoView {
+    let (router, clock) = (expect_context::<Router>(), expect_context::<Stream>().clock);
+    // Keep the scrubber while it moves.
+    let state = Memo::new(move |_| (router.is_rewound(), clock.moment.with(Option::is_some)));
+    dynamic(move || match state.get() {
+        (false, _) => ().into_any(),
+        (true, false) => untrack(live_page_note),
+        (true, true) => untrack(time_bar),
+    })
+}
+
+/// For pages that have no past.
+fn live_page_note() -> AnyView {
+    let router = expect_context::<Router>();
+    let moment = move || {
+        let at = router.route()?.rewound_to()?;
+        Some(view! { <time class="num" title=local_and_utc(at)>{short_time(at)}</time> })
+    };
+    view! {
+        <div class="time-bar note" data-testid="live-note">
+            <p class="grow">"This page always shows the present. Other pages show " {dynamic(moment)} "."</p>
+            {live_button()}
+        </div>
+    }
+    .into_any()
+}
+
+fn live_button() -> AnyView {
+    let history = expect_context::<History>();
+    let press = move |_| {
+        history.leave();
+    };
+    view! {
+        <button type="button" class="button solid live-button" data-testid="live-button" on:click=press>
+            "Back to live" <kbd>"L"</kbd>
+        </button>
+    }
+    .into_any()
+}
+
+fn time_bar() -> AnyView {
+    let (history, clock) = (expect_context::<History>(), expect_context::<Stream>().clock);
+    let dragged = RwSignal::new(None::<Timestamp>);
+    Effect::new(move || {
+        let Some(at) = dragged.get() else { return };
+        let open = move || {
+            history.open(at);
+            let _ = dragged.try_set(None);
+        };
+        if let Ok(timer) = set_timeout_with_handle(open, DRAG_PAUSE) {
+            on_cleanup(move || timer.clear());
+        }
+    });
+    let shown = latest(move || dragged.get().or_else(|| clock.moment.get()));
+    let at = move || shown.get().unwrap_or_default();
+    let day = move || text::day_and_age(at(), clock.present(), utc_offset_minutes(at()));
+    let step = move |label: &'static str, testid: &'static str, symbol: Icon, forward: bool| {
+        view! {
+            <button
+                type="button"
+                class="icon-button"
+                title=label
+                aria-label=label
+                data-testid=testid
+                on:click=move |_| history.step(forward)
+            >
+                {icon(symbol)}
+            </button>
+        }
+    };
+    view! {
+        <section class="time-bar" aria-label="Time" data-testid="time-bar">
+            <div class="shown-moment">
+                <time class="num" data-testid="moment" title=move || local_and_utc(at())>{move || short_time(at())}</time>
+                <span class="soft num">{day}</span>
+            </div>
+            <div class="time-steps">
+                {step("Previous change (press [)", "previous-change", Icon::PREVIOUS, false)}
+                {step("Next change (press ])", "next-change", Icon::NEXT, true)}
+            </div>
+            {scrubber(history, dragged, shown)}
+            <div class="time-tools">{option_control("Time axis", SPAN, &CHART_SPANS)} {live_button()}</div>
+            <p class="time-note">{dynamic(move || moment_note(history, at()))}</p>
+        </section>
+    }
+    .into_any()
+}
+
+/// The blocked time of all locks, with a slider over it.
+fn scrubber(
+    history: History,
+    dragged: RwSignal<Option<Timestamp>>,
+    shown: Memo<Option<Timestamp>>,
+) -> AnyView {
+    let position = move || history.axis().position(shown.get().unwrap_or_default());
+    let shapes = move || {
+        let axis = history.axis();
+        let total = history.map.with(|map| map.as_ref().map(|map| total_shape(&map.total)));
+        let incidents = history.incidents.with(|incidents| {
+            let sides = |incident: &Incident| {
+                let start = axis.position(incident.since);
+                (start, axis.position(incident.until.unwrap_or(axis.to)).max(start + 2.0))
+            };
+            let is_visible = |incident: &&Incident| {
+                incident.since < axis.to && incident.until.is_none_or(|until| until > axis.from)
+            };
+            incidents.iter().filter(is_visible).map(sides).map(frame).collect::<String>()
+        });
+        [("incident", incidents)].into_iter().chain(total).collect::<Vec<Shape>>()
+    };
+    let marks = move || vec![("cursor", frame((position(), position())))];
+    let gaps = move || gap_sides(history.axis(), &history.gaps());
+    let drag = move |event: web_sys::Event| {
+        if let Ok(position) = event_target_value(&event).parse::<f64>() {
+            dragged.set(Some(untrack(|| history.axis()).time_at(position)));
+        }
+    };
+    view! {
+        <div class="scrubber">
+            <div class="scrubber-chart">
+                {time_chart(gaps, shapes, marks)}
+                <input
+                    type="range"
+                    min="0"
+                    max="1000"
+                    step="any"
+                    aria-label="Time"
+                    aria-valuetext=move || short_time(shown.get().unwrap_or_default())
+                    data-testid="scrubber"
+                    prop:value=move || position().to_string()
+                    on:input=drag
+                />
+            </div>
+            {time_axis(move || history.axis(), AXIS_LABELS)}
+        </div>
+    }
+    .into_any()
+}
+
+/// The gap or the incident at the shown moment.
+fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
+    let router = expect_context::<Router>();
+    if let Some(gap) = history.gap_at(at) {
+        let note = view! {
+            <span class="strong">"No data."</span> " " {gap.cause} " You see the last known state."
+        };
+        return Some(note.into_any());
+    }
+    let is_current =
+        |incident: &&Incident| incident.since <= at && incident.until.is_none_or(|until| at < until);
+    let incident = history.incidents.with(|incidents| {
+        incidents.iter().filter(is_current).max_by_key(|incident| incident.severity).cloned()
+    })?;
+    let subject = incident.about.path().map(ToString::to_string);
+    let note = view! {
+        <a class="link" href=move || router.href(Page::Incidents)>
+            {level_mark(level_of(incident.severity))} " " {text::short_finding(&incident.code)} " " <span class="mono">{subject}</span>
+        </a>
+    };
+    Some(note.into_any())
+}

@@ -1,0 +1,293 @@
+//! The user menu.
+
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::AuthMode;
+use zooscope_protocol::api::{SignInSession, UserBody};
+
+use crate::api::ApiError;
+use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
+use crate::components::{Icon, dialog_head, dynamic, error_message, icon, modal, skeleton, step_up_form};
+use crate::format::{Level, browser_name, format_duration};
+use crate::router::{Page, Router};
+use crate::state::{CurrentUser, Toasts, sign_out};
+use crate::{api, text};
+
+#[component]
+pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
+    let user = expect_context::<CurrentUser>();
+    let open = RwSignal::new(false);
+    let step_up_open = RwSignal::new(false);
+    let sessions_open = RwSignal::new(false);
+    let button = NodeRef::<leptos::html::Button>::new();
+    let container = NodeRef::<leptos::html::Div>::new();
+    let close = move || {
+        open.set(false);
+        if let Some(button) = button.get_untracked() {
+            let _ = button.focus();
+        }
+    };
+    let handle_key = move |event: web_sys::KeyboardEvent| {
+        if event.key() == "Escape" && open.get_untracked() {
+            event.prevent_default();
+            event.stop_propagation();
+            close();
+        }
+    };
+    // Close when the focus moves elsewhere, but not when a click focuses nothing.
+    let handle_focus_change = move |event: web_sys::FocusEvent| {
+        let focused = event.related_target().and_then(|target| target.dyn_into::<web_sys::Node>().ok());
+        let inside = container.get_untracked().is_some_and(|container| container.contains(focused.as_ref()));
+        if focused.is_some() && !inside {
+            open.set(false);
+        }
+    };
+    let outside_clicks = window_event_listener(leptos::ev::pointerdown, move |event| {
+        let target = event.target().and_then(|target| target.dyn_into::<web_sys::Node>().ok());
+        let inside = container.get_untracked().is_some_and(|container| container.contains(target.as_ref()));
+        if open.get_untracked() && !inside {
+            open.set(false);
+        }
+    });
+    on_cleanup(move || outside_clicks.remove());
+    let button_content = move || {
+        user.session().map(|session| {
+            let title = format!("{} {}", session.name, session.role);
+            view! {
+                {icon(Icon::PERSON)}
+                <span class="user-name cut" title=title>{session.name.clone()}</span> " "
+                <span class="user-role soft">{session.role.name()}</span>
+            }
+        })
+    };
+    let label = move || user.with(|session| format!("{} {}", session.name, session.role));
+    let menu = move || {
+        let session = user.session().filter(|_| open.get())?;
+        Some(menu_panel(&session, open, [step_up_open, sessions_open], freeze_dialog_state))
+    };
+    view! {
+        <div class="user" node_ref=container on:keydown=handle_key on:focusout=handle_focus_change>
+            <button
+                type="button"
+                class="user-button"
+                node_ref=button
+                aria-label=label
+                aria-expanded=move || open.get().to_string()
+                aria-controls="person-menu"
+                data-testid="person"
+                on:click=move |_| open.update(|open| *open = !*open)
+            >
+                {dynamic(button_content)}
+            </button>
+            {dynamic(menu)}
+        </div>
+        {dynamic(move || step_up_open.get().then(|| untrack(|| step_up_dialog(step_up_open))))}
+        {dynamic(move || sessions_open.get().then(|| untrack(|| sessions_dialog(sessions_open))))}
+    }
+}
+
+fn menu_panel(
+    session: &UserBody,
+    open: RwSignal<bool>,
+    [step_up_open, sessions_open]: [RwSignal<bool>; 2],
+    freeze_dialog_state: FreezeDialogState,
+) -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+    let can_step_up = matches!(session.mode, AuthMode::Static | AuthMode::Oidc);
+    let frozen = session.frozen.is_some();
+    let disabled_reason = freeze_disabled_reason(!frozen);
+    let press_sign_out = move |_| {
+        spawn_local(async move {
+            if let Err(error) = sign_out().await {
+                toasts.show_message(Level::Warn, error.message());
+            }
+        });
+    };
+    let last_step_up = move || {
+        user.ms_since_step_up().map(|elapsed| {
+            view! { <dt>"Identity confirmed"</dt><dd class="num">{format_duration(elapsed)} " ago"</dd> }
+        })
+    };
+    let link = move |page: Page, symbol: Icon| {
+        let name = page.name();
+        view! {
+            <a class="user-menu-item" href=move || router.href(page.clone()) on:click=move |_| open.set(false)>
+                {icon(symbol)} {name}
+            </a>
+        }
+    };
+    let button = move |testid: &'static str, symbol: Icon, label: &'static str, dialog: RwSignal<bool>| {
+        let press = move |_| {
+            open.set(false);
+            dialog.set(true);
+        };
+        view! {
+            <button type="button" class="user-menu-item" data-testid=testid on:click=press>
+                {icon(symbol)} {label}
+            </button>
+        }
+    };
+    view! {
+        <div class="user-menu" id="person-menu" role="group" aria-label="Signed-in user" data-testid="person-menu">
+            <div class="user-menu-head">
+                <p class="strong">{session.name.clone()}</p>
+                <p class="soft">
+                    <span class="strong">{session.role.name()}</span> ": " {text::role_description(session.role)}
+                    {session.approver.then_some("; can approve requests")}
+                </p>
+                <p class="quiet">{text::signed_in_by(session.mode)}</p>
+                <dl class="facts">{dynamic(last_step_up)}</dl>
+            </div>
+            {link(Page::Approvals, Icon::APPROVE)}
+            {link(Page::Audit(None), Icon::AUDIT)}
+            <span title=disabled_reason>
+                <button
+                    type="button"
+                    class="user-menu-item"
+                    data-testid="freeze-button"
+                    prop:disabled=move || disabled_reason().is_some()
+                    aria-description=disabled_reason
+                    on:click=move |_| {
+                        open.set(false);
+                        freeze_dialog_state.set(Some(!frozen));
+                    }
+                >
+                    {icon(Icon::STOP)} {if frozen { "Resume actions…" } else { "Stop all actions…" }}
+                </button>
+            </span>
+            {can_step_up.then(|| view! {
+                {button("prove-button", Icon::SHIELD, "Confirm your identity…", step_up_open)}
+                {button("sign-ins-button", Icon::SESSIONS, "Your sessions…", sessions_open)}
+                <button type="button" class="user-menu-item" data-testid="sign-out" on:click=press_sign_out>
+                    {icon(Icon::LEAVE)} "Sign out"
+                </button>
+            })}
+        </div>
+    }
+    .into_any()
+}
+
+fn step_up_dialog(step_up_open: RwSignal<bool>) -> AnyView {
+    let close = move || step_up_open.set(false);
+    let content = view! {
+        <div class="card sheet-form plain">
+            {dialog_head(view! { <h2>"Confirm your identity"</h2> }, close)}
+            <p class="soft">{text::STEP_UP_BODY}</p>
+            {step_up_form(close)}
+        </div>
+    };
+    modal("ask", "Confirm your identity", "prove-dialog", close, content)
+}
+
+#[derive(Clone, Copy)]
+struct UserSessions {
+    sessions: RwSignal<Option<Result<Vec<SignInSession>, ApiError>>>,
+    working: RwSignal<bool>,
+    toasts: Toasts,
+}
+
+fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
+    let close = move || open.set(false);
+    let toasts = expect_context::<Toasts>();
+    let user_sessions = UserSessions { sessions: RwSignal::default(), working: RwSignal::default(), toasts };
+    user_sessions.refresh();
+    let list = move || {
+        user_sessions.sessions.with(|sessions| match sessions {
+            None => skeleton(2),
+            Some(Err(error)) => error_message(&error.message()).into_any(),
+            Some(Ok(sessions)) => {
+                let rows: Vec<_> = sessions.iter().map(|session| row(session, user_sessions)).collect();
+                view! { <ul class="sign-ins">{rows}</ul> }.into_any()
+            }
+        })
+    };
+    let others = move || {
+        let sessions = user_sessions.sessions.read();
+        let has_others = matches!(&*sessions, Some(Ok(all)) if all.iter().any(|session| !session.current));
+        has_others.then(|| view! { <div class="sheet-actions">{end_button(None, user_sessions)}</div> })
+    };
+    let content = view! {
+        <div class="card sheet-form plain">
+            {dialog_head(view! { <h2>"Your sessions"</h2> }, close)}
+            <p class="soft">{text::SIGN_INS_BODY}</p>
+            {dynamic(list)}
+            {dynamic(others)}
+        </div>
+    };
+    modal("ask", "Your sessions", "sign-ins-dialog", close, content)
+}
+
+impl UserSessions {
+    fn refresh(self) {
+        spawn_local(async move {
+            let sessions = api::sign_ins().await;
+            let _ = self.working.try_set(false);
+            let _ = self.sessions.try_set(Some(sessions));
+        });
+    }
+
+    /// `None` ends all other sessions.
+    fn end(self, id: Option<String>) {
+        if self.working.get_untracked() {
+            return;
+        }
+        self.working.set(true);
+        spawn_local(async move {
+            let result = match &id {
+                Some(id) => api::end_sign_in(id).await,
+                None => api::end_other_sign_ins().await,
+            };
+            let ended = if id.is_some() { "Session ended." } else { "All other sessions ended." };
+            match result {
+                Ok(()) => self.toasts.show_message(Level::Ok, ended.to_owned()),
+                Err(error) => self.toasts.show_message(Level::Warn, error.message()),
+            }
+            self.refresh();
+        });
+    }
+}
+
+fn row(session: &SignInSession, user_sessions: UserSessions) -> impl IntoView + use<> {
+    let agent =
+        if session.agent.trim().is_empty() { "Unknown program".to_owned() } else { session.agent.clone() };
+    let times = format!(
+        "signed in {} ago, last used {} ago, expires in {}",
+        format_duration(session.age_ms),
+        format_duration(session.unused_ms),
+        format_duration(session.left_ms)
+    );
+    let end = match session.current {
+        true => view! { <span class="chip">"this browser"</span> }.into_any(),
+        false => end_button(Some(session.id.clone()), user_sessions).into_any(),
+    };
+    view! {
+        <li class="sign-in-row" data-testid="sign-in-row" data-current=session.current.to_string()>
+            <div class="grow">
+                <p class="cut" title=agent.clone()>{browser_name(&agent)}</p>
+                <p class="soft"><span class="mono">{session.address.to_string()}</span> " · " {times}</p>
+            </div>
+            {end}
+        </li>
+    }
+}
+
+fn end_button(id: Option<String>, user_sessions: UserSessions) -> impl IntoView {
+    let (label, testid) = match id {
+        Some(_) => ("End session", "end-session"),
+        None => ("End all other sessions", "end-other-sessions"),
+    };
+    view! {
+        <button
+            type="button"
+            class="button small"
+            data-testid=testid
+            aria-disabled=move || user_sessions.working.get().to_string()
+            on:click=move |_| user_sessions.end(id.clone())
+        >
+            {label}
+        </button>
+    }
+}

@@ -1,0 +1,262 @@
+//! Buttons that open the review dialog.
+
+use leptos::prelude::*;
+use zooscope_protocol::remedy::{Remedy, RemedyKind};
+use zooscope_protocol::view::{LockDetail, LockMembership};
+use zooscope_protocol::{
+    Action, Confidence, Item, Lock, Member, MemberState, SessionId, Target, View, ZnodePath,
+};
+
+use crate::components::dynamic;
+use crate::router::Router;
+use crate::state::{ClusterState, Permissions, Reviews, item_identity, use_view};
+use crate::text;
+
+#[derive(Clone, Copy)]
+pub(crate) struct ActionButton {
+    label: &'static str,
+    /// The label while the action is executed.
+    working: &'static str,
+    testid: &'static str,
+    /// The permission as named in the policy.
+    permission: &'static str,
+    shortcut: Option<&'static str>,
+}
+
+impl ActionButton {
+    const fn new(
+        label: &'static str,
+        working: &'static str,
+        testid: &'static str,
+        permission: &'static str,
+    ) -> Self {
+        Self { label, working, testid, permission, shortcut: None }
+    }
+
+    /// The main action of a row or page has the shortcut `.`.
+    const fn main(
+        label: &'static str,
+        working: &'static str,
+        testid: &'static str,
+        permission: &'static str,
+    ) -> Self {
+        Self { shortcut: Some("."), ..Self::new(label, working, testid, permission) }
+    }
+}
+
+pub(crate) const RELEASE: ActionButton =
+    ActionButton::main("Release…", "Releasing…", "release-button", "release");
+pub(crate) const RELEASE_LOCK: ActionButton =
+    ActionButton::main("Release lock…", "Releasing…", "release-button", "release");
+pub(crate) const REQUEUE: ActionButton =
+    ActionButton::main("Requeue…", "Requeueing…", "requeue-button", "requeue");
+pub(crate) const REPLAY: ActionButton =
+    ActionButton::main("Put back…", "Putting back…", "replay-button", "replay");
+const ASK: ActionButton = ActionButton::new("Ask…", "Asking…", "revoke-button", "revoke");
+const FORCE: ActionButton = ActionButton::new("Release…", "Releasing…", "rung-release-button", "release");
+const CURE: ActionButton = ActionButton::new("Repair…", "Repairing…", "cure-button", "cure");
+const EVICT: ActionButton = ActionButton::new("Release all locks…", "Releasing…", "evict-button", "evict");
+
+pub(crate) const EDIT_ACL: ActionButton = ActionButton::new("Edit…", "Saving…", "acl-edit", "set_acl");
+pub(crate) const RESTORE_VALUE: ActionButton =
+    ActionButton::new("Restore the value before…", "Restoring…", "restore-value", "set_data");
+pub(crate) const EDIT: ActionButton =
+    ActionButton { shortcut: Some("e"), ..ActionButton::new("Edit", "Saving…", "edit-button", "set_data") };
+
+/// Its tooltip says why it is disabled. The permissions for the lock or queue at `path` apply. The button is working
+/// while an action on the znode `target` is executed.
+pub(crate) fn action_button(
+    button: ActionButton,
+    path: impl Fn() -> Option<ZnodePath> + Send + Sync + 'static,
+    target: impl Fn() -> Option<ZnodePath> + Send + Sync + 'static,
+    other_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
+    review: impl Fn(Reviews, &str) + 'static,
+) -> AnyView {
+    let (cluster, reviews) = (expect_context::<ClusterState>(), expect_context::<Reviews>());
+    let (permissions, router) = (expect_context::<Permissions>(), expect_context::<Router>());
+    let path = Memo::new(move |_| path());
+    let permission_missing = move || {
+        permissions.disabled_reason(&router.cluster(), path.read().as_ref()?.as_str(), button.permission)
+    };
+    let disabled_reason =
+        Memo::new(move |_| cluster.disabled_reason.get().or_else(permission_missing).or_else(&other_reason));
+    let working =
+        Memo::new(move |_| target().is_some_and(|target| reviews.is_in_progress(&router.cluster(), &target)));
+    view! {
+        <span title=move || disabled_reason.get() class="action">
+            <button
+                type="button"
+                class="button small"
+                class:working=working
+                data-testid=button.testid
+                data-key=button.shortcut
+                prop:disabled=move || disabled_reason.get().is_some() || working.get()
+                aria-description=move || disabled_reason.get()
+                on:click=move |event| {
+                    event.stop_propagation();
+                    if let Some(route) = router.route_untracked() {
+                        review(reviews, &route.cluster);
+                    }
+                }
+                on:keydown=|event| event.stop_propagation()
+            >
+                {dynamic(move || if working.get() { button.working } else { button.label })}
+            </button>
+        </span>
+    }
+    .into_any()
+}
+
+/// Why the console does not act on a lock or queue.
+pub(crate) fn recipe_disabled_reason(hands_off: Option<&String>, confidence: Confidence) -> Option<String> {
+    let uncertain = || (confidence == Confidence::Likely).then(|| text::UNCERTAIN_LOCK.to_owned());
+    hands_off.cloned().or_else(uncertain)
+}
+
+fn release_button(
+    button: ActionButton,
+    lock: impl Fn() -> Option<ZnodePath> + Copy + Send + Sync + 'static,
+    holder: impl Fn() -> Option<Member> + Copy + Send + Sync + 'static,
+    disabled_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
+) -> AnyView {
+    let target = move || lock().and_then(|_| Some(holder()?.path));
+    action_button(button, lock, target, disabled_reason, move |reviews, cluster| {
+        if let (Some(lock), Some(holder)) = untrack(|| (lock(), holder())) {
+            reviews.release(cluster, &lock, &holder);
+        }
+    })
+}
+
+pub(crate) fn release_lock(
+    button: ActionButton,
+    lock: Memo<Option<Lock>>,
+    holder: Memo<Option<Member>>,
+) -> AnyView {
+    let disabled_reason = move || {
+        let lock = lock.read();
+        let holder_reason = match lock.as_ref().map_or(0, |lock| lock.held_by) {
+            0 => Some("This lock has no holder.".to_owned()),
+            1 => None,
+            _ => Some("This lock has several holders. Open it to choose one.".to_owned()),
+        };
+        let recipe_reason = |lock: &Lock| recipe_disabled_reason(lock.hands_off.as_ref(), lock.confidence);
+        lock.as_ref().and_then(recipe_reason).or(holder_reason)
+    };
+    let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
+    release_button(button, path, move || holder.get(), disabled_reason)
+}
+
+pub(crate) fn release_member(
+    button: ActionButton,
+    lock: Memo<Option<Lock>>,
+    member: Memo<Option<Member>>,
+) -> AnyView {
+    let disabled_reason = move || {
+        if member.read().as_ref().is_none_or(|member| member.state != MemberState::Holding) {
+            return Some(text::NOT_HOLDING.to_owned());
+        }
+        match lock.read().as_ref() {
+            None => Some("No lock at this path".to_owned()),
+            Some(lock) => recipe_disabled_reason(lock.hands_off.as_ref(), lock.confidence),
+        }
+    };
+    let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
+    release_button(button, path, move || member.get(), disabled_reason)
+}
+
+/// The plan reports restrictions of the recipe.
+pub(crate) fn release_position(membership: Memo<Option<LockMembership>>) -> AnyView {
+    let lock = move || membership.read().as_ref().map(|membership| membership.lock.clone());
+    let member = move || membership.read().as_ref().map(|membership| membership.member.clone());
+    let disabled_reason = move || {
+        let holds = member().is_some_and(|member| member.state == MemberState::Holding);
+        (!holds).then(|| text::NOT_HOLDING.to_owned())
+    };
+    release_button(RELEASE, lock, member, disabled_reason)
+}
+
+pub(crate) fn release_at(lock: ZnodePath, member: ZnodePath) -> AnyView {
+    let router = expect_context::<Router>();
+    let view = use_view(move || Some((router.cluster(), View::Lock { path: lock.clone() })));
+    let lock = Memo::new(move |_| view.read(|detail: &LockDetail| detail.lock.as_deref().cloned()).flatten());
+    let is_member = move |holder: &&Member| holder.path == member;
+    let holder = Memo::new(move |_| {
+        view.read(|detail: &LockDetail| detail.holders.iter().find(&is_member).cloned()).flatten()
+    });
+    release_member(RELEASE_LOCK, lock, holder)
+}
+
+pub(crate) fn item_button(
+    button: ActionButton,
+    queue: ZnodePath,
+    queue_disabled_reason: Memo<Option<String>>,
+    item: Memo<Option<Item>>,
+    action: fn(Target) -> Action,
+) -> AnyView {
+    let disabled_reason = move || {
+        let item_reason = match item.read().as_ref() {
+            None => Some(text::ITEM_GONE),
+            Some(item) => item.taken_by.is_some().then_some(text::ITEM_TAKEN),
+        };
+        queue_disabled_reason.get().or(item_reason.map(str::to_owned))
+    };
+    let path = queue.clone();
+    let target = move || item.read().as_ref().map(|item| item.path.clone());
+    action_button(
+        button,
+        move || Some(path.clone()),
+        target,
+        disabled_reason,
+        move |reviews, cluster| {
+            if let Some(item) = item.get_untracked() {
+                let seen = item_identity(&item);
+                reviews.open_review(cluster, &queue, action(seen.target()), Some(seen));
+            }
+        },
+    )
+}
+
+/// `None` if the console cannot do it.
+pub(crate) fn remedy_button(
+    lock: &ZnodePath,
+    kind: RemedyKind,
+    remedy: Memo<Option<Remedy>>,
+    member: Memo<Option<Member>>,
+) -> Option<AnyView> {
+    let button = match kind {
+        RemedyKind::Revoke => ASK,
+        RemedyKind::Release => FORCE,
+        RemedyKind::Cure => CURE,
+        RemedyKind::Stop => return None,
+    };
+    let disabled_reason = move || match remedy.read().as_ref() {
+        None => Some(text::NOT_HOLDING.to_owned()),
+        Some(remedy) => (!remedy.offered).then(|| text::as_sentence(&remedy.why)),
+    };
+    let target = move || remedy.read().as_ref().and_then(|remedy| remedy.target.clone());
+    let target_path = move || target().map(|target| target.path);
+    let (lock, path) = (lock.clone(), lock.clone());
+    let review = move |reviews: Reviews, cluster: &str| {
+        let Some(target) = untrack(target) else { return };
+        match (kind, member.get_untracked()) {
+            (RemedyKind::Revoke, Some(member)) => reviews.revoke(cluster, &lock, &member),
+            (RemedyKind::Release, Some(member)) => reviews.release(cluster, &lock, &member),
+            (RemedyKind::Cure, member) => reviews.cure(cluster, &lock, &target, member.as_ref()),
+            (RemedyKind::Revoke | RemedyKind::Release | RemedyKind::Stop, _) => {}
+        }
+    };
+    Some(action_button(button, move || Some(path.clone()), target_path, disabled_reason, review))
+}
+
+pub(crate) fn evict_button(session: SessionId, holds: Memo<Vec<LockMembership>>) -> AnyView {
+    let lock = move || {
+        let holds = holds.read();
+        holds.iter().map(|membership| &membership.lock).min_by_key(|lock| lock.as_str()).cloned()
+    };
+    let disabled_reason = move || lock().is_none().then(|| "This session holds no locks.".to_owned());
+    action_button(EVICT, lock, lock, disabled_reason, move |reviews, cluster| {
+        if let Some(lock) = untrack(lock) {
+            reviews.evict(cluster, &lock, session);
+        }
+    })
+}

@@ -1,0 +1,154 @@
+//! Levels and findings: an icon, a word and a colour.
+
+use leptos::prelude::*;
+use zooscope_protocol::{Confidence, Environment, Finding, RecipeNames, Severity, ZnodePath};
+
+use crate::components::{Icon, dynamic, icon, path_suffix, prose};
+use crate::format::{Level, json_name};
+use crate::router::{Page, Router};
+use crate::state::ClusterState;
+use crate::text;
+
+pub(crate) fn level_of(severity: Severity) -> Level {
+    match severity {
+        Severity::Info => Level::Watch,
+        Severity::Warn => Level::Warn,
+        Severity::Critical => Level::Critical,
+    }
+}
+
+pub(crate) fn worst_level(findings: &[Finding]) -> Level {
+    findings.iter().map(|finding| level_of(finding.severity)).max().unwrap_or(Level::Ok)
+}
+
+pub(crate) fn level_of_codes(findings: &[Finding], codes: &[&str]) -> Level {
+    let matching = findings.iter().filter(|finding| codes.contains(&finding.code.as_str()));
+    matching.map(|finding| level_of(finding.severity)).max().unwrap_or(Level::Ok)
+}
+
+/// The class, the name and the icon of a level.
+fn level_parts(level: Level) -> (&'static str, &'static str, Option<Icon>) {
+    match level {
+        Level::Ok => ("ok", "ok", None),
+        Level::Watch => ("watch", "watch", Some(Icon::WATCH)),
+        Level::Warn => ("warn", "warning", Some(Icon::WARN)),
+        Level::Critical => ("critical", "critical", Some(Icon::CRITICAL)),
+    }
+}
+
+pub(crate) fn level_class(level: Level) -> &'static str {
+    level_parts(level).0
+}
+
+/// Empty for `Level::Ok`.
+pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
+    let (class, name, symbol) = level_parts(level);
+    symbol.map(|symbol| {
+        view! {
+            <span class=format!("mark {class}") title=name>
+                {icon(symbol)}
+                <span class="hidden-label">{name}</span>
+            </span>
+        }
+    })
+}
+
+pub(crate) fn error_message(sentence: &str) -> impl IntoView + use<> {
+    view! { <p class="form-error">{level_mark(Level::Warn)} <span>{prose(sentence)}</span></p> }
+}
+
+pub(crate) fn level_word(level: Level) -> impl IntoView + use<> {
+    let (class, name, symbol) = level_parts(level);
+    view! { <span class=format!("word {class}")>{symbol.map(icon)} {name}</span> }
+}
+
+pub(crate) fn finding_list(findings: &[Finding]) -> impl IntoView + use<> {
+    let rows: Vec<_> = findings.iter().map(|finding| finding_item(finding, ())).collect();
+    (!rows.is_empty()).then(|| view! { <ul class="findings">{rows}</ul> })
+}
+
+pub(crate) fn finding_item(finding: &Finding, details: impl IntoView + 'static) -> AnyView {
+    let level = level_of(finding.severity);
+    view! {
+        <li class=format!("finding {}", level_class(level)) data-testid="finding" data-code=finding.code.clone()>
+            {level_mark(level)} <div class="grow">{prose(&finding.sentence)} {evidence_links(&finding.members)} {details}</div>
+        </li>
+    }
+    .into_any()
+}
+
+pub(crate) fn evidence_links(members: &[ZnodePath]) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let link = |path: &ZnodePath| {
+        let tree_path = path.to_string();
+        let title = format!("{tree_path} in the tree");
+        let href = move || router.href(Page::Tree(Some(tree_path.clone())));
+        view! { <a class="link mono" href=href title=title>{path_suffix(path.as_str())}</a> }
+    };
+    let links: Vec<_> = members.iter().map(link).collect();
+    (!links.is_empty())
+        .then(|| view! { <span class="evidence"><span class="quiet">"Evidence:"</span> {links}</span> })
+}
+
+/// The kind of a lock or queue, and the recipe that has created it.
+pub(crate) fn recipe_facts(
+    kind: &'static str,
+    recipe: &RecipeNames,
+    confidence: Confidence,
+) -> impl IntoView + use<> {
+    let (confidence, hint) = text::confidence(confidence);
+    view! { <span>{kind}</span> <span>{recipe.to_string()}</span> <span title=hint>{confidence}</span> }
+}
+
+pub(crate) fn protection_note(reason: String) -> impl IntoView {
+    view! { <p class="aside" data-testid="hands-off"><span class="strong">"Protected:"</span> " " {reason}</p> }
+}
+
+pub(crate) fn detection_note(explanation: String) -> impl IntoView {
+    view! { <p class="footnote" data-testid="because"><span class="strong">"Detected by:"</span> " " {prose(&explanation)}</p> }
+}
+
+/// `None` if the environment has no label.
+fn environment_label(environment: &Environment) -> Option<AnyView> {
+    let label = text::environment(environment)?;
+    let class = format!("environment env-{}", json_name(&environment.colour));
+    let production = environment.production;
+    let label = view! {
+        <span
+            class=class
+            class:production=production
+            title=text::environment_hint(environment)
+            data-testid="environment"
+            data-colour=json_name(&environment.colour)
+        >
+            {production.then(|| icon(Icon::SHIELD))} <span class="cut">{label}</span>
+        </span>
+    };
+    Some(label.into_any())
+}
+
+#[component]
+pub(crate) fn EnvironmentLabel() -> impl IntoView {
+    let cluster = expect_context::<ClusterState>();
+    let environment = Memo::new(move |_| cluster.info.read().as_ref().map(|info| info.environment.clone()));
+    dynamic(move || environment.read().as_ref().and_then(environment_label))
+}
+
+/// Classes of the outermost element: environment colour, and whether the data may be outdated. Tracks.
+pub(crate) fn frame_class(cluster: ClusterState) -> String {
+    let mut class = "app".to_owned();
+    if cluster.is_stale() {
+        class.push_str(" stale");
+    }
+    cluster.info.with(|info| {
+        let environment = info.as_ref().map(|info| &info.environment);
+        if let Some(environment) = environment.filter(|environment| text::environment(environment).is_some())
+        {
+            class.push_str(&format!(" in-environment env-{}", json_name(&environment.colour)));
+            if environment.production {
+                class.push_str(" in-production");
+            }
+        }
+    });
+    class
+}

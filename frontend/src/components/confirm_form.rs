@@ -1,0 +1,299 @@
+//! The form that executes a plan, for single and bulk actions, with the problems shown above it and step-up
+//! authentication.
+
+use leptos::html::Input;
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::AuthMode;
+use zooscope_protocol::action::Confirmation;
+use zooscope_protocol::api::{ExecuteRequest, Requirements, StepUpRequest};
+
+use crate::components::{
+    button, dynamic, error_message, focus_field_on_mount, level_class, level_mark, prose,
+};
+use crate::format::Level;
+use crate::state::CurrentUser;
+use crate::{api, text};
+
+/// Tracks.
+pub(crate) fn is_reason_missing(reason: RwSignal<String>) -> bool {
+    // Same as on the server.
+    reason.read().trim().chars().count() < 3
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ConfirmFields {
+    pub(crate) reason: RwSignal<String>,
+    pub(crate) ticket: RwSignal<String>,
+    pub(crate) confirmation: RwSignal<String>,
+}
+
+impl ConfirmFields {
+    /// What is missing to execute the plan. Tracks.
+    pub(crate) fn missing(
+        self,
+        requirements: &Requirements,
+        confirmation: Option<&Confirmation>,
+    ) -> Option<String> {
+        if is_reason_missing(self.reason) {
+            return Some("Enter a reason.".to_owned());
+        }
+        if !requirements.tickets.is_empty() && self.ticket.read().trim().is_empty() {
+            return Some("Enter a ticket.".to_owned());
+        }
+        self.confirmation.with(|typed| {
+            let confirmation = confirmation.filter(|confirmation| !confirmation.accepts(typed))?;
+            Some(text::needs_confirm(&confirmation.expected, typed.trim().is_empty()))
+        })
+    }
+
+    pub(crate) fn request(self, idempotency_key: String) -> ExecuteRequest {
+        let value = |field: RwSignal<String>| field.read_untracked().trim().to_owned();
+        ExecuteRequest {
+            reason: value(self.reason),
+            idempotency_key,
+            confirm: value(self.confirmation),
+            ticket: Some(value(self.ticket)).filter(|ticket| !ticket.is_empty()),
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct ConfirmForm {
+    /// Prefix of the test IDs.
+    pub(crate) dialog: &'static str,
+    pub(crate) fields: ConfirmFields,
+    pub(crate) requirements: Memo<Option<(Requirements, Option<Confirmation>)>>,
+    /// Why the plan cannot be executed; `None` if it can.
+    pub(crate) disabled_reason: Signal<Option<String>>,
+    /// Makes the reason and the ticket read-only.
+    pub(crate) fixed: Signal<bool>,
+    /// Disables the confirmation.
+    pub(crate) locked: Signal<bool>,
+    pub(crate) button: Signal<String>,
+    pub(crate) destructive: bool,
+    pub(crate) execute: Callback<()>,
+    pub(crate) cancel: Callback<()>,
+}
+
+/// `notes` are shown between the fields and the buttons.
+pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
+    let ConfirmForm { dialog, fields, requirements, disabled_reason, fixed, locked, .. } = form;
+    let ConfirmFields { reason, ticket, confirmation } = fields;
+    let ticket_pattern = Memo::new(move |_| {
+        requirements.with(|requirements| {
+            let (requirements, _) = requirements.as_ref()?;
+            (!requirements.tickets.is_empty()).then(|| requirements.tickets.join(" and "))
+        })
+    });
+    let ticket_label =
+        move || if ticket_pattern.with(Option::is_some) { "Ticket" } else { "Ticket (optional)" };
+    let expected = Memo::new(move |_| requirements.read().as_ref()?.1.clone());
+    let confirmation_field = move |Confirmation { what, expected }: Confirmation| {
+        view! {
+            <label class="wide" title=what>
+                <span>"Type " <code class="expected">{expected}</code> " to confirm"</span>
+                <input
+                    class="mono"
+                    autocomplete="off"
+                    autocapitalize="off"
+                    spellcheck="false"
+                    required=true
+                    data-testid=format!("{dialog}-confirm")
+                    bind:value=confirmation
+                    prop:disabled=locked
+                />
+            </label>
+        }
+    };
+    let step_up = move || {
+        let required =
+            requirements.read().as_ref().is_some_and(|(requirements, _)| requirements.step_up_ms.is_some());
+        required.then(|| {
+            view! { <p class="quiet" data-testid=format!("{dialog}-needs-proof")>"You will be asked to confirm your identity."</p> }
+        })
+    };
+    let first = NodeRef::new();
+    focus_field_on_mount(first);
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if disabled_reason.with_untracked(Option::is_none) {
+            form.execute.run(());
+        }
+    };
+    view! {
+        <form class="sheet-form" on:submit=submit>
+            <div class="answers">
+                <label>
+                    <span>"Reason, for the audit log"</span>
+                    <input
+                        autocomplete="off"
+                        maxlength="500"
+                        required=true
+                        placeholder="What happened?"
+                        node_ref=first
+                        data-testid=format!("{dialog}-reason")
+                        bind:value=reason
+                        prop:readOnly=fixed
+                    />
+                </label>
+                <label>
+                    <span>{ticket_label}</span>
+                    <input
+                        autocomplete="off"
+                        spellcheck="false"
+                        maxlength="100"
+                        placeholder=move || ticket_pattern.get()
+                        data-testid=format!("{dialog}-ticket")
+                        prop:required=move || ticket_pattern.with(Option::is_some)
+                        bind:value=ticket
+                        prop:readOnly=fixed
+                    />
+                </label>
+                {dynamic(move || expected.get().map(confirmation_field))}
+            </div>
+            {notes}
+            {dynamic(step_up)}
+            <div class="sheet-actions">
+                <button
+                    type="submit"
+                    class=if form.destructive { "button danger" } else { "button solid" }
+                    data-testid=format!("{dialog}-execute")
+                    prop:disabled=move || disabled_reason.with(Option::is_some)
+                >
+                    {form.button}
+                </button>
+                {button(format!("{dialog}-cancel"), "Cancel", move || form.cancel.run(()))}
+                <span class="soft disabled-reason" aria-live="polite" data-testid=format!("{dialog}-missing")>
+                    {dynamic(move || disabled_reason.get())}
+                </span>
+            </div>
+        </form>
+    }
+    .into_any()
+}
+
+pub(crate) fn problem_banner(
+    level: Level,
+    testid: &'static str,
+    title: &str,
+    body: &str,
+    buttons: AnyView,
+) -> AnyView {
+    view! {
+        <div class=format!("banner {}", level_class(level)) role="alert" data-testid=testid>
+            {level_mark(level)}
+            <div>
+                <p class="strong">{title.to_owned()}</p>
+                <p>{prose(body)}</p>
+            </div>
+            {buttons}
+        </div>
+    }
+    .into_any()
+}
+
+pub(crate) fn step_up_banner(testid: &'static str, execute: impl Fn() + Copy + 'static) -> AnyView {
+    view! {
+        <div class="banner watch wide" role="alert" data-testid=testid>
+            {level_mark(Level::Watch)}
+            <div>
+                <p class="strong">"Confirm your identity"</p>
+                <p>"The action needs a recent sign-in."</p>
+                {step_up_form(execute)}
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+/// `done` is called after the password was accepted, or when the user says that the provider has confirmed them.
+pub(crate) fn step_up_form(done: impl Fn() + Copy + 'static) -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    match user.session().map(|session| session.mode) {
+        Some(AuthMode::Oidc) => provider_form(done),
+        _ => password_form(done),
+    }
+}
+
+fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    let field = NodeRef::<Input>::new();
+    let working = RwSignal::new(false);
+    let message = RwSignal::new(None::<String>);
+    let name = user.with(|session| session.name.clone()).unwrap_or_default();
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        let password = field.get_untracked().map(|field| field.value()).unwrap_or_default();
+        if password.is_empty() {
+            message.set(Some("Enter your password.".to_owned()));
+            return;
+        }
+        if working.get_untracked() {
+            return;
+        }
+        working.set(true);
+        spawn_local(async move {
+            match api::step_up(&StepUpRequest { password }).await {
+                Ok(session) => {
+                    user.set_session(session);
+                    done();
+                }
+                Err(error) => {
+                    let _ = working.try_set(false);
+                    let _ = message.try_set(Some(error.message()));
+                    if let Some(field) = field.try_get_untracked().flatten() {
+                        field.set_value("");
+                        let _ = field.focus();
+                    }
+                }
+            }
+        });
+    };
+    Effect::new(move || {
+        if let Some(field) = field.get() {
+            let _ = field.focus();
+        }
+    });
+    let problem = move || message.get().map(|message| error_message(&message));
+    view! {
+        <form class="step-up" on:submit=submit data-testid="prove">
+            // Tells password managers which account it is.
+            <input class="hidden-label" name="username" autocomplete="username" tabindex="-1" aria-hidden="true" aria-label="User name" readonly=true prop:value=name/>
+            <label>
+                <span>"Password"</span>
+                <input
+                    node_ref=field
+                    type="password"
+                    name="password"
+                    autocomplete="current-password"
+                    required=true
+                    data-testid="prove-password"
+                />
+            </label>
+            <div role="alert">{dynamic(problem)}</div>
+            <button type="submit" class="button solid" data-testid="prove-execute" prop:disabled=move || working.get()>
+                "Confirm"
+            </button>
+        </form>
+    }
+    .into_any()
+}
+
+const PROVIDER_URL: &str = "/oidc/start?again=true&back=/";
+
+/// The provider opens in a new tab, so that the dialog stays open.
+fn provider_form(done: impl Fn() + Copy + 'static) -> AnyView {
+    view! {
+        <div class="step-up" data-testid="prove">
+            <p class="soft">{text::STEP_UP_PROVIDER_BODY}</p>
+            <div class="sheet-actions">
+                <a class="button solid" href=PROVIDER_URL target="_blank" rel="noopener">
+                    "Open identity provider"
+                </a>
+                {button("prove-execute", "Continue", done)}
+            </div>
+        </div>
+    }
+    .into_any()
+}

@@ -1,0 +1,278 @@
+//! Sections, buttons, filter fields and segmented controls.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use wasm_bindgen_futures::{JsFuture, spawn_local};
+
+use crate::components::{Icon, dynamic, icon};
+use crate::router::{Router, UrlOption, encode};
+use crate::text;
+
+/// Bound to a query parameter.
+#[component]
+pub(crate) fn FilterField(
+    hint: &'static str,
+    label: &'static str,
+    #[prop(default = "q")] key: &'static str,
+    #[prop(default = "filter")] testid: &'static str,
+    /// The main filter of a page has the shortcut `/`.
+    #[prop(default = true)]
+    main: bool,
+    /// Whether it gets the focus when the page opens.
+    #[prop(optional)]
+    focused: bool,
+) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let input = NodeRef::<leptos::html::Input>::new();
+    Effect::new(move || {
+        if let Some(input) = input.get().filter(|_| focused) {
+            let _ = input.focus();
+        }
+    });
+    let value = Memo::new(move |_| router.query(key));
+    let clear_on_escape = move |event: web_sys::KeyboardEvent| {
+        if event.key() == "Escape" {
+            event.stop_propagation();
+            router.set_query(key, "");
+            if let Some(input) = input.get().filter(|_| main) {
+                let _ = input.blur();
+            }
+        }
+    };
+    view! {
+        <label class="field">
+            {icon(Icon::SEARCH)} <span class="hidden-label">{label}</span>
+            <input
+                node_ref=input
+                type="search"
+                placeholder=hint
+                autocomplete="off"
+                spellcheck="false"
+                data-key=main.then_some("/")
+                data-testid=testid
+                prop:value=value
+                on:input=move |event| router.set_query(key, &event_target_value(&event))
+                on:keydown=clear_on_escape
+            />
+            {main.then(|| view! { <kbd title="Press / to filter">"/"</kbd> })}
+        </label>
+    }
+}
+
+/// A part of a page. `extra` is beside the title.
+pub(crate) fn section(
+    title: &'static str,
+    extra: impl IntoView + 'static,
+    content: impl IntoView + 'static,
+) -> AnyView {
+    view! {
+        <section class="section">
+            <header class="section-head"><h2>{title}</h2> {extra.into_any()}</header>
+            {content.into_any()}
+        </section>
+    }
+    .into_any()
+}
+
+/// A name with its value, above a list or in a dialog.
+pub(crate) fn figure(
+    name: &'static str,
+    hint: Option<&'static str>,
+    value: impl IntoView + 'static,
+) -> AnyView {
+    view! { <div class="figure" title=hint><dt>{name}</dt><dd class="num">{value.into_any()}</dd></div> }
+        .into_any()
+}
+
+pub(crate) fn button(testid: impl Into<String>, label: &'static str, press: impl Fn() + 'static) -> AnyView {
+    view! {
+        <button type="button" class="button" data-testid=testid.into() on:click=move |_| press()>
+            {label}
+        </button>
+    }
+    .into_any()
+}
+
+/// The number of rows that are not shown. If they are loaded, it is a button that shows all.
+pub(crate) fn show_more(rest: usize, all: RwSignal<bool>, is_loaded: bool) -> AnyView {
+    let label = text::more(rest);
+    if !is_loaded {
+        return view! { <span class="quiet">{label}</span> }.into_any();
+    }
+    view! { <button type="button" class="link" on:click=move |_| all.set(true)>{label}</button> }.into_any()
+}
+
+/// A button whose tooltip says why it is disabled.
+pub(crate) fn guarded_button(
+    testid: &'static str,
+    label: &'static str,
+    disabled_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
+    press: impl Fn() + 'static,
+) -> AnyView {
+    let reason = Memo::new(move |_| disabled_reason());
+    let button = disableable_button("button small", testid, label, reason, press);
+    view! { <span class="action" title=move || reason.get()>{button}</span> }.into_any()
+}
+
+/// An entry of a menu, with the reason why it is disabled.
+pub(crate) fn menu_choice(
+    testid: &'static str,
+    label: &'static str,
+    disabled_reason: Memo<Option<String>>,
+    press: impl Fn() + 'static,
+) -> AnyView {
+    let reason = move || disabled_reason.get().map(|reason| view! { <span class="soft">{reason}</span> });
+    let button = disableable_button("button", testid, label, disabled_reason, press);
+    view! { <div class="item-choice">{button} {dynamic(reason)}</div> }.into_any()
+}
+
+fn disableable_button(
+    class: &'static str,
+    testid: &'static str,
+    label: &'static str,
+    disabled_reason: Memo<Option<String>>,
+    press: impl Fn() + 'static,
+) -> AnyView {
+    view! {
+        <button
+            type="button"
+            class=class
+            data-testid=testid
+            prop:disabled=move || disabled_reason.with(Option::is_some)
+            aria-description=move || disabled_reason.get()
+            on:click=move |_| press()
+        >
+            {label}
+        </button>
+    }
+    .into_any()
+}
+
+pub(crate) fn segmented_control<T: Copy + PartialEq + Send + Sync + 'static>(
+    label: &'static str,
+    options: Vec<(T, &'static str)>,
+    chosen: impl Fn() -> T + Copy + Send + Sync + 'static,
+    choose: impl Fn(T) + Copy + 'static,
+) -> impl IntoView {
+    let button = move |(value, name): (T, &'static str)| {
+        view! {
+            <button
+                type="button"
+                class="segment"
+                aria-pressed=move || (chosen() == value).to_string()
+                on:click=move |_| choose(value)
+            >
+                {name}
+            </button>
+        }
+    };
+    view! {
+        <div class="segments" role="group" aria-label=label>
+            {options.into_iter().map(button).collect_view()}
+        </div>
+    }
+}
+
+/// Chooses the value of a query parameter.
+pub(crate) fn option_control<T>(
+    label: &'static str,
+    key: &'static str,
+    options: &'static [UrlOption<T>],
+) -> AnyView
+where
+    T: Copy + PartialEq + Send + Sync + 'static,
+{
+    let router = expect_context::<Router>();
+    let choose = move |chosen: T| {
+        let name = options.iter().find(|(option, ..)| *option == chosen).map_or("", |(_, name, _)| *name);
+        router.set_query(key, name);
+    };
+    let labels = options.iter().map(|(option, _, label)| (*option, *label)).collect();
+    segmented_control(label, labels, move || router.option(key, options), choose).into_any()
+}
+
+#[component]
+pub(crate) fn CopyButton(
+    #[prop(into)] value: Signal<String>,
+    /// For the label: `Copy path`.
+    what: &'static str,
+    #[prop(default = "copy")] class: &'static str,
+    #[prop(default = Icon::COPY)] symbol: Icon,
+) -> impl IntoView {
+    let copied = RwSignal::new(false);
+    let press = move |event: web_sys::MouseEvent| {
+        event.stop_propagation();
+        event.prevent_default();
+        let value = value.get_untracked();
+        spawn_local(async move {
+            if write_clipboard(&value).await {
+                copied.set(true);
+                let reset = move || {
+                    let _ = copied.try_set(false);
+                };
+                set_timeout(reset, Duration::from_millis(1_200));
+            }
+        });
+    };
+    view! {
+        <button type="button" class=class title=format!("Copy {what}") aria-label=format!("Copy {what}") on:click=press>
+            {dynamic(move || if copied.get() { icon(Icon::CHECK) } else { icon(symbol) })}
+            <span class="hidden-label" role="status">
+                {dynamic(move || copied.get().then_some("Copied"))}
+            </span>
+        </button>
+    }
+}
+
+pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
+    let origin = window().location().origin().unwrap_or_default();
+    let cluster = expect_context::<Router>().route_untracked().map(|route| route.cluster).unwrap_or_default();
+    let node =
+        format!("{origin}/api/v1/clusters/{}/node?path={}", encode(&cluster, false), encode(path, true));
+    let button = |name: &'static str, what: &'static str, value: String| {
+        view! { <span class="copy-of">{name} <CopyButton value what/></span> }
+    };
+    view! {
+        <p class="copies soft">
+            {button("zkCli", "command", format!("get -s {}", shell_quote(path)))}
+            {button("curl", "command", format!("curl -s {}", shell_quote(&node)))}
+        </p>
+    }
+}
+
+pub(crate) fn shell_quote(word: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/-_.:=".contains(c);
+    if word.chars().all(plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+/// On plain HTTP the clipboard API is missing, so a hidden field is selected and copied.
+pub(crate) async fn write_clipboard(value: &str) -> bool {
+    let has_clipboard = js_sys::Reflect::has(&window().navigator(), &"clipboard".into()).unwrap_or(false);
+    if has_clipboard && window().is_secure_context() {
+        return JsFuture::from(window().navigator().clipboard().write_text(value)).await.is_ok();
+    }
+    let Some(field) = document().create_element("textarea").ok() else { return false };
+    let field: web_sys::HtmlTextAreaElement = field.unchecked_into();
+    field.set_value(value);
+    field.set_class_name("hidden-label");
+    // Elements outside of an open dialog cannot be focused.
+    let parent = document().query_selector("dialog[open]").ok().flatten();
+    let Some(parent) = parent.or_else(|| document().body().map(Into::into)) else { return false };
+    if parent.append_child(&field).is_err() {
+        return false;
+    }
+    let focused = document().active_element();
+    field.select();
+    let copied = js_sys::Reflect::get(&document(), &"execCommand".into())
+        .ok()
+        .and_then(|command| command.dyn_into::<js_sys::Function>().ok())
+        .and_then(|command| command.call1(&document(), &"copy".into()).ok())
+        .is_some_and(|copied| copied.is_truthy());
+    field.remove();
+    if let Some(element) = focused.and_then(|element| element.dyn_into::<web_sys::HtmlElement>().ok()) {
+        let _ = element.focus();
+    }
+    copied
+}

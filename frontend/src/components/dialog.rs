@@ -1,0 +1,169 @@
+//! Modal dialogs and toasts.
+
+use leptos::html::{Button, Dialog as DialogElement, Input};
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+
+use crate::components::{EnvironmentLabel, Icon, icon, keyed_rows, level_class, level_mark, path_text};
+use crate::state::Toasts;
+
+/// Waits until a closing dialog has restored the focus, so that the next one can restore it too.
+pub(crate) fn after_dialog_closes(then: impl FnOnce() + 'static) {
+    request_animation_frame(move || request_animation_frame(then));
+}
+
+pub(crate) fn modal(
+    class: &'static str,
+    label: &'static str,
+    testid: &'static str,
+    close: impl Fn() + Copy + 'static,
+    content: impl IntoView + 'static,
+) -> AnyView {
+    let dialog = NodeRef::<DialogElement>::new();
+    // Browsers restore the focus only when a dialog is closed, not when it is removed.
+    let before = StoredValue::new_local(document().active_element());
+    on_cleanup(move || {
+        let before = before.try_get_value().flatten();
+        // The page cannot be focused until the dialog is gone.
+        request_animation_frame(move || restore_focus(before));
+    });
+    Effect::new(move || {
+        if let Some(dialog) = dialog.get()
+            && !dialog.open()
+        {
+            let _ = dialog.show_modal();
+        }
+    });
+    // Clicks on the backdrop are reported as clicks on the dialog.
+    let pressed = move |event: web_sys::MouseEvent| {
+        let on_veil = dialog.get_untracked().is_some_and(|dialog| {
+            let bounds = dialog.get_bounding_client_rect();
+            let (x, y) = (f64::from(event.client_x()), f64::from(event.client_y()));
+            let inside = (bounds.left()..=bounds.right()).contains(&x)
+                && (bounds.top()..=bounds.bottom()).contains(&y);
+            // Keyboard clicks have the position 0, 0.
+            !inside && event.detail() > 0
+        });
+        if on_veil {
+            close();
+        }
+    };
+    view! {
+        <dialog
+            class=class
+            aria-label=label
+            data-testid=testid
+            node_ref=dialog
+            on:cancel=move |event: web_sys::Event| {
+                event.prevent_default();
+                close();
+            }
+            on:click=pressed
+        >
+            {content.into_any()}
+        </dialog>
+    }
+    .into_any()
+}
+
+/// A part of a plan or its result.
+pub(crate) fn sheet_part(title: &'static str, content: impl IntoView + 'static) -> AnyView {
+    view! { <section class="sheet-part"><h3>{title}</h3> {content.into_any()}</section> }.into_any()
+}
+
+/// The title with the path and the environment of the cluster.
+pub(crate) fn sheet_head(title: &'static str, path: &str, close: impl Fn() + 'static) -> AnyView {
+    let title = view! { <h2><span>{title}</span> <span class="mono">{path_text(path)}</span> <EnvironmentLabel/></h2> };
+    dialog_head(title, close)
+}
+
+pub(crate) fn dialog_head(title: impl IntoView + 'static, close: impl Fn() + 'static) -> AnyView {
+    drawn_head(title.into_any(), Box::new(close))
+}
+
+/// Not generic, to keep the program small.
+fn drawn_head(title: AnyView, close: Box<dyn Fn()>) -> AnyView {
+    view! {
+        <div class="sheet-head">
+            <div>{title}</div>
+            <button
+                type="button"
+                class="icon-button"
+                aria-label="Close"
+                title="Close"
+                on:click=move |_| close()
+            >
+                {icon(Icon::CLOSE)}
+            </button>
+        </div>
+    }
+    .into_any()
+}
+
+/// Not on touch screens, where the keyboard would cover the text.
+pub(crate) fn focus_field_on_mount(field: NodeRef<Input>) {
+    let touch = window().match_media("(pointer: coarse)").ok().flatten().is_some_and(|query| query.matches());
+    Effect::new(move || {
+        if let Some(field) = field.get().filter(|_| !touch) {
+            focus_without_scrolling(field.unchecked_into());
+        }
+    });
+}
+
+pub(crate) fn focus_button_on_mount(button: NodeRef<Button>) {
+    Effect::new(move || {
+        if let Some(button) = button.get() {
+            focus_without_scrolling(button.unchecked_into());
+        }
+    });
+}
+
+fn focus_without_scrolling(element: web_sys::HtmlElement) {
+    request_animation_frame(move || {
+        let options = web_sys::FocusOptions::new();
+        options.set_prevent_scroll(true);
+        let _ = element.focus_with_options(&options);
+    });
+}
+
+/// Falls back to the page if the element was removed.
+fn restore_focus(before: Option<web_sys::Element>) {
+    let remains =
+        before.filter(|element| element.is_connected()).or_else(|| document().get_element_by_id("main"));
+    // Another dialog has opened in the meantime.
+    let taken = document().query_selector("dialog[open]").is_ok_and(|dialog| dialog.is_some());
+    if let Some(element) =
+        remains.filter(|_| !taken).and_then(|element| element.dyn_into::<web_sys::HtmlElement>().ok())
+    {
+        let _ = element.focus();
+    }
+}
+
+#[component]
+pub(crate) fn ToastList() -> impl IntoView {
+    let toasts = expect_context::<Toasts>();
+    let ids = move || toasts.shown.with(|shown| shown.iter().map(|toast| toast.id).collect::<Vec<_>>());
+    let row = move |id: u32, _| {
+        let toast = toasts.shown.read_untracked().iter().find(|toast| toast.id == id).cloned()?;
+        let action = toast.action.map(|(message, action)| {
+            let press = move |_| {
+                toasts.dismiss(id);
+                action.run(());
+            };
+            view! { <button type="button" class="link" data-testid="toast-lead" on:click=press>{message}</button> }
+        });
+        Some(view! {
+            <div class=format!("toast {}", level_class(toast.level)) data-testid="toast">
+                {level_mark(toast.level)} <span>{toast.message}</span> {action}
+                <button type="button" class="icon-button" aria-label="Dismiss" on:click=move |_| toasts.dismiss(id)>
+                    {icon(Icon::CLOSE)}
+                </button>
+            </div>
+        })
+    };
+    view! {
+        <div class="toasts" role="status" aria-live="polite">
+            {keyed_rows(ids, row)}
+        </div>
+    }
+}

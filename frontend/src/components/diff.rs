@@ -1,0 +1,130 @@
+//! Shows the differences between two texts.
+
+use std::ops::Range;
+
+use leptos::prelude::*;
+
+use crate::components::dynamic;
+use crate::format::{DiffKind, DiffLine, diff_lines, format_size};
+use crate::text;
+
+/// Unchanged lines shown before and after each change.
+const CONTEXT: usize = 3;
+const MAX_CHANGED: usize = 500;
+
+#[derive(Clone)]
+struct NumberedLine {
+    /// Removed lines have their old number.
+    number: usize,
+    line: DiffLine,
+}
+
+impl NumberedLine {
+    fn view(&self) -> AnyView {
+        let (class, sign) = match self.line.kind {
+            DiffKind::Same => ("diff-line", ""),
+            DiffKind::Removed => ("diff-line removed", "-"),
+            DiffKind::Added => ("diff-line added", "+"),
+        };
+        diff_line(class, self.number, sign, &self.line.text)
+    }
+}
+
+pub(crate) fn diff_line(class: &'static str, number: usize, sign: &'static str, text: &str) -> AnyView {
+    let text = text.to_owned();
+    view! {
+        <div class=class>
+            <span class="number">{number}</span> <span class="sign">{sign}</span> <span class="text">{text}</span>
+        </div>
+    }
+    .into_any()
+}
+
+/// The differences of texts. For other data only the sizes are shown.
+pub(crate) fn data_diff(before: &[u8], after: &[u8]) -> AnyView {
+    match (std::str::from_utf8(before), std::str::from_utf8(after)) {
+        (Ok(before), Ok(after)) => diff_view(before.to_owned(), after.to_owned()).into_any(),
+        _ => {
+            let [before, after] = [before, after].map(|data| format_size(data.len() as u64));
+            view! { <p class="quiet footnote">{format!("Binary data: {before} before, {after} after.")}</p> }
+                .into_any()
+        }
+    }
+}
+
+/// Long unchanged parts are folded.
+pub(crate) fn diff_view(before: String, after: String) -> impl IntoView {
+    if before == after {
+        return view! { <p class="quiet">"No changes."</p> }.into_any();
+    }
+    let lines = number_lines(diff_lines(&before, &after));
+    let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
+    let part = |(index, lines): (usize, &&[NumberedLine])| {
+        let folded = folded_range(lines[0].line.kind, lines.len(), index == 0, index + 1 == parts.len());
+        let start = lines[..folded.start].iter().map(NumberedLine::view).collect_view();
+        let end = lines[folded.end..].iter().map(NumberedLine::view).collect_view();
+        view! { {start} {folded_lines(lines[folded].to_vec())} {end} }
+    };
+    let parts = parts.iter().enumerate().map(part).collect_view();
+    view! {
+        <div class="diff mono" role="group" aria-label="Changes" tabindex="0" data-testid="diff">{parts}</div>
+        {line_end_note(&before, &after).map(|note| view! { <p class="quiet footnote">{note}</p> })}
+    }
+    .into_any()
+}
+
+fn number_lines(lines: Vec<DiffLine>) -> Vec<NumberedLine> {
+    let (mut before, mut after) = (0, 0);
+    let number = |line: DiffLine| {
+        before += usize::from(line.kind != DiffKind::Added);
+        after += usize::from(line.kind != DiffKind::Removed);
+        NumberedLine { number: if line.kind == DiffKind::Removed { before } else { after }, line }
+    };
+    lines.into_iter().map(number).collect()
+}
+
+/// The lines to fold of a part of a text.
+pub(crate) fn folded_range(kind: DiffKind, length: usize, is_first: bool, is_last: bool) -> Range<usize> {
+    let folded = match kind {
+        DiffKind::Same => {
+            let start = if is_first { 0 } else { CONTEXT };
+            start..length.saturating_sub(if is_last { 0 } else { CONTEXT })
+        }
+        DiffKind::Removed | DiffKind::Added => MAX_CHANGED..length,
+    };
+    // A fold takes one line itself.
+    if folded.len() > 1 { folded } else { 0..0 }
+}
+
+/// The lines are rendered when the fold is opened.
+fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
+    let (one, several) = match lines.first()?.line.kind {
+        DiffKind::Same => ("unchanged line", "unchanged lines"),
+        DiffKind::Removed => ("more removed line", "more removed lines"),
+        DiffKind::Added => ("more added line", "more added lines"),
+    };
+    let label = text::many(lines.len() as u64, one, several);
+    let opened = RwSignal::new(false);
+    Some(
+        view! {
+            <details class="fold" on:toggle=move |_| opened.set(true)>
+                <summary>{label}</summary>
+                {dynamic(move || opened.get().then(|| lines.iter().map(NumberedLine::view).collect_view()))}
+            </details>
+        }
+        .into_any(),
+    )
+}
+
+/// Differences that no line shows.
+fn line_end_note(before: &str, after: &str) -> Option<&'static str> {
+    let ends = |text: &str| (text.contains("\r\n"), text.ends_with('\n'));
+    match (ends(before), ends(after)) {
+        _ if before.is_empty() || after.is_empty() => None,
+        ((false, _), (true, _)) => Some("Line ends change from LF to CRLF."),
+        ((true, _), (false, _)) => Some("Line ends change from CRLF to LF."),
+        ((_, false), (_, true)) => Some("A line break is added at the end."),
+        ((_, true), (_, false)) => Some("The line break at the end is removed."),
+        _ => None,
+    }
+}

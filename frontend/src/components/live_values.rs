@@ -1,0 +1,159 @@
+//! Live durations and timestamps.
+
+use leptos::prelude::*;
+use zooscope_protocol::{ClientInfo, Timestamp};
+
+use crate::components::level_class;
+use crate::format::{
+    Level, TextPart, UNKNOWN, format_countdown, format_duration_seconds, format_time, format_timestamp,
+    points, split_timestamps,
+};
+use crate::lists::Highlight;
+use crate::state::{Stream, browser_time_ms, utc_offset_minutes};
+use crate::text;
+
+pub(crate) fn elapsed(moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static) -> impl IntoView {
+    elapsed_with_level(moment, || Level::Ok)
+}
+
+/// The server decides which durations are too long.
+pub(crate) fn elapsed_with_level(
+    moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
+    level: impl Fn() -> Level + Send + Sync + 'static,
+) -> impl IntoView {
+    let clock = expect_context::<Stream>().clock;
+    let moment = Memo::new(move |_| moment());
+    let text = move || match moment.get() {
+        Some(moment) => format_duration_seconds(clock.elapsed_ms(moment)),
+        None => UNKNOWN.to_owned(),
+    };
+    live_time(text, level, move || moment.get())
+}
+
+/// The time of `moment` is in the tooltip.
+fn live_time(
+    text: impl Fn() -> String + Send + Sync + 'static,
+    level: impl Fn() -> Level + Send + Sync + 'static,
+    moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
+) -> AnyView {
+    let level = Memo::new(move |_| level());
+    let class = move || format!("num {}", level_class(level.get()));
+    view! { <time class=class title=move || moment().map(local_and_utc)>{text}</time> }.into_any()
+}
+
+/// Healthy clients send a heartbeat after a third of the timeout.
+pub(crate) fn session_expiry(
+    client: impl Fn() -> Option<ClientInfo> + Send + Sync + 'static,
+) -> impl IntoView {
+    const USUAL_TIMEOUT: u32 = 15_000;
+    let clock = expect_context::<Stream>().clock;
+    let expiry = Memo::new(move |_| {
+        client()
+            .map(|client| (client.expires, i64::from(client.timeout_ms.unwrap_or(USUAL_TIMEOUT))))
+            .unwrap_or_default()
+    });
+    let moment = move || expiry.get().0;
+    let left = move || moment().map(|timestamp| timestamp.0 - clock.now());
+    let level = move || match left() {
+        Some(left) if left * 6 < expiry.get().1 => Level::Warn,
+        Some(left) if left * 3 < expiry.get().1 => Level::Watch,
+        _ => Level::Ok,
+    };
+    live_time(move || left().map_or_else(|| UNKNOWN.to_owned(), format_countdown), level, moment)
+}
+
+pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
+    const SOON: i64 = 60_000;
+    let clock = expect_context::<Stream>().clock;
+    let left = move || moment.0 - clock.now();
+    let level = move || if left() < SOON { Level::Watch } else { Level::Ok };
+    live_time(move || format_countdown(left()), level, move || Some(moment))
+}
+
+pub(crate) fn local_and_utc(moment: Timestamp) -> String {
+    let local = format_timestamp(moment.0, utc_offset_minutes(moment));
+    text::moment(&local, &format_timestamp(moment.0, 0))
+}
+
+/// `03:12:40`
+pub(crate) fn short_time(moment: Timestamp) -> String {
+    format_time(moment.0, utc_offset_minutes(moment)).chars().take(8).collect()
+}
+
+pub(crate) fn time_of_day(moment: Timestamp) -> impl IntoView + use<> {
+    let text = format_time(moment.0, utc_offset_minutes(moment));
+    view! { <time class="num" title=local_and_utc(moment)>{text}</time> }
+}
+
+pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
+    let part = |(index, part): (usize, &str)| {
+        if index % 2 == 1 {
+            let code = part.to_owned();
+            return view! { <code>{code}</code> }.into_any();
+        }
+        let render = |part| match part {
+            TextPart::Text(text) => str::to_owned(text).into_any(),
+            TextPart::Timestamp(timestamp) => moment(Timestamp(timestamp)),
+        };
+        split_timestamps(part).into_iter().map(render).collect_view().into_any()
+    };
+    sentence.split('`').enumerate().map(part).collect_view()
+}
+
+fn moment(timestamp: Timestamp) -> AnyView {
+    // Don't redraw the sentence every second.
+    let now = untrack(|| expect_context::<Stream>().clock.now());
+    let elapsed_text = (now > timestamp.0).then(|| view! { " (" {elapsed(move || Some(timestamp))} " ago)" });
+    let mut time = format_timestamp(timestamp.0, utc_offset_minutes(timestamp));
+    // Messages contain whole seconds.
+    time.truncate("2026-01-31 12:00:00".len());
+    let day = "2026-01-31 ".len();
+    if time.get(..day) == format_timestamp(now, utc_offset_minutes(Timestamp(now))).get(..day) {
+        time.drain(..day);
+    }
+    view! { <time class="num" title=local_and_utc(timestamp)>{time}</time> {elapsed_text} }.into_any()
+}
+
+pub(crate) fn highlighted(text: Signal<String>) -> impl IntoView {
+    let value = Memo::new(move |_| text.get());
+    let class = highlight_class(move || value.with(|_| ()));
+    view! { <span class=class>{value}</span> }
+}
+
+/// The class of an element that is highlighted when `track` changes.
+pub(crate) fn highlight_class(
+    track: impl Fn() + Send + Sync + 'static,
+) -> impl Fn() -> &'static str + Copy + Send + 'static {
+    let highlight = Memo::new(move |before: Option<&Highlight>| {
+        track();
+        let now = browser_time_ms();
+        before.map_or_else(|| Highlight::new(now), |highlight| highlight.changed(now))
+    });
+    // Notify only for new highlights.
+    let count = Memo::new(move |_| highlight.read().count);
+    // Two classes with the same animation alternate, so that each change restarts it.
+    move || match count.get() {
+        0 => "",
+        odd if odd % 2 == 1 => "highlight-a",
+        _ => "highlight-b",
+    }
+}
+
+const WIDTH: f64 = 72.0;
+const HEIGHT: f64 = 18.0;
+
+pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> impl IntoView {
+    let values = Memo::new(move |_| values());
+    let text = move || values.with(|values| text::trend(values.first().copied(), values.last().copied()));
+    let line = move || values.with(|values| points(values, WIDTH, HEIGHT));
+    let area = move || {
+        let line = line();
+        if line.is_empty() { line } else { format!("0,{HEIGHT} {line} {WIDTH},{HEIGHT}") }
+    };
+    view! {
+        <svg class="sparkline" viewBox="0 0 72 18" width="72" height="18" role="img" aria-label=text preserveAspectRatio="none">
+            <polygon points=area></polygon>
+            <polyline points=line></polyline>
+        </svg>
+    }
+}

@@ -1,0 +1,69 @@
+//! Paths of znodes.
+
+use leptos::prelude::*;
+
+use crate::components::CopyButton;
+use crate::format::{split_name, split_path};
+use crate::lists::ancestors;
+use crate::router::{Page, Router};
+
+/// Long paths are truncated in the middle.
+pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
+    let (head, tail, end) = split_path(path);
+    let (head, tail, end) = (head.to_owned(), tail.to_owned(), end.to_owned());
+    let end = (!end.is_empty()).then(|| view! { <span class="path-end">{end}</span> });
+    view! {
+        <span class="path" title=path.to_owned()>
+            <span class="path-head">{head}</span>
+            <span class="path-tail">{tail}</span>
+            {end}
+        </span>
+    }
+}
+
+/// The last segment, truncated at the start.
+pub(crate) fn path_suffix(path: &str) -> String {
+    const MOST: usize = 40;
+    let name = path.rsplit('/').next().filter(|name| !name.is_empty()).unwrap_or(path);
+    match name.char_indices().rev().nth(MOST - 1) {
+        Some((at, _)) if at > 0 => format!("…{}", &name[at..]),
+        _ => name.to_owned(),
+    }
+}
+
+pub(crate) fn name_text(name: &str) -> impl IntoView + use<> {
+    let (head, tail) = split_name(name);
+    let (head, tail) = (head.to_owned(), tail.to_owned());
+    view! {
+        <span class="path name" title=name.to_owned()>
+            <span class="path-head">{head}</span>
+            <span class="path-tail">{tail}</span>
+        </span>
+    }
+}
+
+/// Breadcrumbs that link to the tree, and a copy button.
+pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let parents = ancestors(path);
+    let link = move |ancestor: String, name: String| {
+        let target = ancestor.clone();
+        let href = move || router.href(Page::Tree(Some(target.clone())));
+        view! { <a class="crumb" href=href title=format!("{ancestor} in the tree")>{name}</a> }
+    };
+    let mut parts = Vec::new();
+    for ancestor in parents.into_iter().chain([path.to_owned()]) {
+        let name = ancestor.rsplit('/').next().unwrap_or_default().to_owned();
+        let is_root = name.is_empty();
+        if is_root && path != "/" {
+            continue;
+        }
+        let (slash, name) = if is_root { ("", ancestor.clone()) } else { ("/", name) };
+        parts.push(view! { <span class="crumb-slash">{slash}</span> {link(ancestor, name)} });
+    }
+    view! {
+        <span class="crumbs mono">
+            {parts} <CopyButton value=path.to_owned() what="path"/>
+        </span>
+    }
+}

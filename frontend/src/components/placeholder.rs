@@ -1,0 +1,110 @@
+//! Placeholders for missing content.
+
+use leptos::prelude::*;
+
+use crate::components::{Icon, button, dynamic, sized};
+use crate::connection_status::ConnectionStatus;
+use crate::router::{Page, Router};
+use crate::state::{ClusterState, ViewHandle};
+use crate::text;
+
+pub(crate) fn empty_state(icon: Icon, title: impl Into<String>, body: impl Into<String>) -> AnyView {
+    empty_state_with(icon, title, body, ())
+}
+
+/// `next_step` is a link or button below the text.
+fn empty_state_with(
+    icon: Icon,
+    title: impl Into<String>,
+    body: impl Into<String>,
+    next_step: impl IntoView + 'static,
+) -> AnyView {
+    view! {
+        <div class="empty" data-testid="empty">
+            {sized(icon, "28")}
+            <p class="strong">{title.into()}</p>
+            <p class="soft">{body.into()}</p>
+            {next_step.into_any()}
+        </div>
+    }
+    .into_any()
+}
+
+pub(crate) fn no_matches(key: &'static str) -> AnyView {
+    let router = expect_context::<Router>();
+    let clear = button("clear-filter", "Clear filter", move || router.set_query(key, ""));
+    empty_state_with(Icon::SEARCH, "No results", "Nothing matches this filter.", clear)
+}
+
+/// For an empty list of locks or queues.
+pub(crate) fn nothing_detected(icon: Icon, title: &'static str, body: &'static str) -> AnyView {
+    let router = expect_context::<Router>();
+    let href = move || router.href(Page::Recipes);
+    let link = view! { <a class="link" href=href>"Supported layouts and declarations"</a> };
+    empty_state_with(icon, title, body, link)
+}
+
+pub(crate) fn skeleton(rows: usize) -> AnyView {
+    let row = |index: usize| {
+        let class = ["bone wide", "bone", "bone narrow"][index % 3];
+        view! { <div class="skeleton-row"><span class=class></span><span class="bone narrow"></span></div> }
+    };
+    view! {
+        <div class="skeleton" aria-busy="true" aria-label="Loading" role="status">
+            {(0..rows).map(row).collect_view()}
+        </div>
+    }
+    .into_any()
+}
+
+pub(crate) fn error_state(title: impl Into<String>, body: impl Into<String>) -> AnyView {
+    view! {
+        <div class="empty" role="alert" data-testid="notice">
+            <span class="mark warn">{sized(Icon::WARN, "28")}</span>
+            <p class="strong">{title.into()}</p>
+            <p class="soft">{body.into()}</p>
+        </div>
+    }
+    .into_any()
+}
+
+/// Shows an error, the state of the cluster or a skeleton.
+pub(crate) fn loading_state(view: ViewHandle, rows: usize) -> AnyView {
+    loading_state_of(move || view.refusal(), rows)
+}
+
+pub(crate) fn loading_state_of(
+    refusal: impl Fn() -> Option<String> + Send + Sync + 'static,
+    rows: usize,
+) -> AnyView {
+    let cluster = expect_context::<ClusterState>();
+    view! {
+        {dynamic(move || {
+            if let Some(error) = refusal() {
+                return error_state("This view is not available", error);
+            }
+            match cluster.status.get() {
+                ConnectionStatus::Failed(error) => error_state("Cannot connect to this cluster", error),
+                ConnectionStatus::Scanning(read, expected) => scan_progress(read, expected),
+                ConnectionStatus::ConnectingToZooKeeper => empty_state(Icon::SEARCH, "Connecting to ZooKeeper", text::CONNECTING_BODY),
+                _ => skeleton(rows),
+            }
+        })}
+    }
+    .into_any()
+}
+
+fn scan_progress(read: u64, expected: u64) -> AnyView {
+    let share = if expected == 0 { 0.0 } else { (read as f64 / expected as f64).min(1.0) * 100.0 };
+    view! {
+        <div class="empty" data-testid="scanning">
+            {sized(Icon::SEARCH, "28")}
+            <p class="strong">"Loading all znodes"</p>
+            <div class="meter" role="progressbar" aria-valuemin="0" aria-valuemax="100" aria-valuenow=format!("{share:.0}")>
+                <span style:width=format!("{share:.1}%")></span>
+            </div>
+            <p class="soft num">{ConnectionStatus::Scanning(read, expected).description()}</p>
+        </div>
+    }
+    .into_any()
+}

@@ -1,0 +1,245 @@
+//! Parts of plans and results.
+
+use std::collections::HashSet;
+
+use leptos::prelude::*;
+use zooscope_protocol::action::{ExcludedZnode, ExecutionResult, ExpectedZnode, Step};
+use zooscope_protocol::{Outcome, Plan, PlanMessage};
+
+use crate::components::{
+    CopyButton, Icon, dynamic, elapsed, icon, level_class, level_mark, local_and_utc, prose, sheet_part,
+};
+use crate::format::{Level, UNKNOWN, json_name};
+use crate::router::{Page, Router};
+use crate::text;
+
+/// Compares a znode with its earlier state.
+pub(crate) fn identity_table(
+    seen: &ExpectedZnode,
+    now: Option<&ExpectedZnode>,
+    before_title: &'static str,
+) -> impl IntoView + use<> {
+    type Field = (&'static str, fn(&ExpectedZnode) -> String);
+    let fields: [Field; 5] = [
+        ("path", |identity| identity.path.to_string()),
+        ("session", |identity| identity.session.map_or_else(|| "none".to_owned(), |id| id.to_string())),
+        ("czxid", |identity| identity.czxid.to_string()),
+        ("version", |identity| identity.version.to_string()),
+        ("data", |identity| identity.identity.clone().unwrap_or_else(|| UNKNOWN.to_owned())),
+    ];
+    let row = |(name, read): Field| {
+        let (before, after) = (read(seen), now.map(read));
+        let differs = after.as_ref().is_some_and(|after| *after != before);
+        view! {
+            <tr class:differs=differs>
+                <th scope="row">{name}</th>
+                <td>{before}</td>
+                <td>{after.unwrap_or_else(|| UNKNOWN.to_owned())}</td>
+            </tr>
+        }
+    };
+    let has_data = seen.identity.is_some() || now.is_some_and(|now| now.identity.is_some());
+    let fields = fields.into_iter().filter(|(name, _)| has_data || *name != "data");
+    let rows: Vec<_> = fields.map(row).collect();
+    let created = seen.created;
+    view! {
+        <table class="identities mono">
+            <thead>
+                <tr>
+                    <th scope="col"><span class="hidden-label">"Field"</span></th>
+                    <th scope="col">{before_title}</th>
+                    <th scope="col">"Now"</th>
+                </tr>
+            </thead>
+            <tbody>
+                {rows}
+                <tr>
+                    <th scope="row">"age"</th>
+                    <td title=local_and_utc(created)>{elapsed(move || Some(created))}</td>
+                    <td>{now.map(|now| { let at = now.created; elapsed(move || Some(at)) })}</td>
+                </tr>
+            </tbody>
+        </table>
+    }
+}
+
+pub(crate) fn plan_details(plan: &Plan) -> impl IntoView + use<> {
+    view! {
+        {sheet_part("Effects", sentences(&plan.effects, "effects"))}
+        {warning_list(&plan.warnings)}
+        {excluded_znodes(&plan.excluded)}
+        {steps_and_checks(plan)}
+    }
+}
+
+pub(crate) fn steps_and_checks(plan: &Plan) -> impl IntoView + use<> {
+    let step = |step: &Step| {
+        let (verb, rest) = text::step(step);
+        view! { <li><span class="verb">{verb}</span> <span class="mono">{rest}</span></li> }
+    };
+    let steps = view! { <ol class="steps">{plan.steps.iter().map(step).collect_view()}</ol> };
+    let guards =
+        (!plan.guards.is_empty()).then(|| sheet_part("Final checks", sentences(&plan.guards, "guards")));
+    view! { {sheet_part("Steps", steps)} {guards} }
+}
+
+pub(crate) fn sentences(messages: &[PlanMessage], class: &'static str) -> impl IntoView + use<> {
+    let row = |message: &PlanMessage| view! { <li data-code=message.code.clone()><span>{prose(&message.sentence)}</span></li> };
+    view! { <ul class=format!("sentences {class}")>{messages.iter().map(row).collect_view()}</ul> }
+}
+
+pub(crate) fn warning_list(warnings: &[PlanMessage]) -> impl IntoView + use<> {
+    let row = |message: &PlanMessage| {
+        let text = match text::split_first_sentence(&message.sentence) {
+            Some((lead, rest)) => {
+                view! { <strong class="strong">{prose(lead)}</strong> " " {prose(rest)} }.into_any()
+            }
+            None => prose(&message.sentence).into_any(),
+        };
+        view! { <li data-code=message.code.clone()>{level_mark(Level::Warn)} <span>{text}</span></li> }
+    };
+    (!warnings.is_empty()).then(|| {
+        let rows = warnings.iter().map(row).collect_view();
+        sheet_part("Risks", view! { <ul class="sentences warnings">{rows}</ul> })
+    })
+}
+
+/// `done` describes the result of a successful action.
+pub(crate) fn result_panel(result: &ExecutionResult, done: impl Fn() -> String + Send + 'static) -> AnyView {
+    let router = expect_context::<Router>();
+    let (level, title) = match result.outcome {
+        Outcome::Done if result.gone == Some(false) => (Level::Watch, dynamic(done).into_any()),
+        Outcome::Done => (Level::Ok, dynamic(done).into_any()),
+        Outcome::Refused => (Level::Warn, "Refused. Nothing was changed.".into_any()),
+        Outcome::Unknown => (Level::Critical, "Result unknown".into_any()),
+    };
+    let body = match (&result.refusal, result.outcome) {
+        (Some(refusal), _) => Some(refusal.detail.clone()),
+        (None, Outcome::Unknown) => Some(text::OUTCOME_UNKNOWN_BODY.to_owned()),
+        (None, _) => None,
+    };
+    let gone = result.gone.map(|gone| {
+        let text = if gone { "The holder has released the lock." } else { text::STILL_HOLDS };
+        view! { <p data-testid="plan-gone" data-gone=gone.to_string()>{text}</p> }
+    });
+    let created = result.created.clone().map(|path| {
+        let target = path.to_string();
+        let href = router.href(Page::Tree(Some(target.clone())));
+        view! { <dt>"New znode"</dt><dd class="mono"><a class="link" href=href>{target}</a></dd> }
+    });
+    let label = match level {
+        Level::Ok => view! { <span class="mark done">{icon(Icon::CHECK)}</span> }.into_any(),
+        level => level_mark(level).into_any(),
+    };
+    let entry = router.href(Page::Audit(Some(result.audit_id.clone())));
+    let json = serde_json::to_string_pretty(result).unwrap_or_default();
+    view! {
+        <div class=format!("outcome {}", level_class(level)) data-testid="plan-outcome" data-outcome=json_name(&result.outcome) role="status">
+            <p class="outcome-title">{label} <span class="strong">{title}</span></p>
+            {body.map(|body| view! { <p>{prose(&body)}</p> })}
+            {gone}
+            <dl class="facts">
+                <dt>"Audit entry"</dt>
+                <dd class="mono">
+                    <a class="link" href=entry data-testid="audit-id">{result.audit_id.clone()}</a>
+                </dd>
+                {created}
+                <dt>"Copy as JSON"</dt>
+                <dd><CopyButton value=json what="as JSON"/></dd>
+            </dl>
+        </div>
+    }
+    .into_any()
+}
+
+const INITIAL_ROWS: usize = 20;
+
+/// `now` is the new plan, if it differs.
+pub(crate) fn znode_table(old: &[ExpectedZnode], now: Option<&[ExpectedZnode]>) -> impl IntoView + use<> {
+    let mut rows: Vec<(ExpectedZnode, Option<&'static str>)> = match now {
+        None => old.iter().map(|identity| (identity.clone(), None)).collect(),
+        Some(now) => {
+            let key = |identity: &ExpectedZnode| (identity.path.clone(), identity.czxid, identity.version);
+            let new_keys: HashSet<_> = now.iter().map(key).collect();
+            let old_keys: HashSet<_> = old.iter().map(key).collect();
+            let old = old.iter().map(|identity| {
+                (identity.clone(), (!new_keys.contains(&key(identity))).then_some("deleted"))
+            });
+            let new = now.iter().filter(|identity| !old_keys.contains(&key(identity)));
+            old.chain(new.map(|identity| (identity.clone(), Some("new")))).collect()
+        }
+    };
+    // Differences first.
+    rows.sort_by_key(|(_, change)| change.is_none());
+    let count = rows.len();
+    let row = |(identity, change): &(ExpectedZnode, Option<&'static str>)| {
+        let created = identity.created;
+        view! {
+            <tr class:differs=change.is_some() data-testid="plan-znode" data-path=identity.path.to_string()>
+                <td>
+                    {identity.path.to_string()}
+                    {identity.identity.clone().map(|data| view! { <span class="soft">" " {data}</span> })}
+                    {change.map(|label| view! { <span class="differing">" " {level_mark(Level::Warn)} {label}</span> })}
+                </td>
+                <td>{identity.czxid.to_string()}</td>
+                <td>{identity.version}</td>
+                <td title=local_and_utc(created)>{elapsed(move || Some(created))}</td>
+            </tr>
+        }
+        .into_any()
+    };
+    let rest = collapsible_rows(rows, row);
+    view! {
+        <table class="identities several mono" aria-label=text::many(count as u64, "znode", "znodes")>
+            <thead>
+                <tr>
+                    <th scope="col">"Znode"</th>
+                    <th scope="col">"czxid"</th>
+                    <th scope="col">"version"</th>
+                    <th scope="col">"age"</th>
+                </tr>
+            </thead>
+            <tbody>{rest.0}</tbody>
+        </table>
+        {rest.1}
+    }
+}
+
+pub(crate) fn excluded_znodes(excluded: &[ExcludedZnode]) -> impl IntoView + use<> {
+    let row = |excluded: &ExcludedZnode| {
+        view! {
+            <li data-testid="plan-excluded" data-path=excluded.path.to_string()>
+                <p class="mono">{excluded.path.to_string()}</p>
+                <p class="soft">{prose(&text::as_sentence(&excluded.detail))}</p>
+            </li>
+        }
+        .into_any()
+    };
+    let (rows, more) = collapsible_rows(excluded.to_vec(), row);
+    (!excluded.is_empty())
+        .then(|| sheet_part("Not included", view! { <ul class="excluded">{rows}</ul> {more} }))
+}
+
+fn collapsible_rows<T: Clone + Send + 'static>(
+    items: Vec<T>,
+    row: impl Fn(&T) -> AnyView + Send + Copy + 'static,
+) -> (AnyView, AnyView) {
+    let count = items.len();
+    let open = RwSignal::new(count <= INITIAL_ROWS);
+    let rows = dynamic(move || {
+        let count = if open.get() { usize::MAX } else { INITIAL_ROWS };
+        items.iter().take(count).map(row).collect_view()
+    });
+    let more = dynamic(move || {
+        (!open.get()).then(|| {
+            view! {
+                <p class="footnote">
+                    <button type="button" class="link" on:click=move |_| open.set(true)>
+                        "Show all (" {text::more(count - INITIAL_ROWS)} ")"
+                    </button>
+                </p>
+            }
+        })
+    });
+    (rows.into_any(), more.into_any())
+}

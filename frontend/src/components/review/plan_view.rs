@@ -1,0 +1,249 @@
+//! The plan in the review dialog: a summary, and the technical details.
+
+use leptos::prelude::*;
+use zooscope_protocol::action::ExpectedZnode;
+use zooscope_protocol::api::PlanBody;
+use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::{Action, Lock, Member, Plan, PlanMessage};
+
+use crate::components::review::stage::Stage;
+use crate::components::{
+    CopyButton, Icon, dynamic, elapsed, excluded_znodes, icon, identity_table, latest, level_mark, prose,
+    sentences, sheet_part, steps_and_checks, warning_list, znode_table,
+};
+use crate::format::{Level, escape_invisible, member_name};
+use crate::state::{Review, ViewHandle};
+use crate::text;
+
+/// Effects for experts. They are shown with the technical details.
+const DETAILS: [&str; 2] = ["old_release", "session_lives"];
+
+fn is_detail(effect: &PlanMessage) -> bool {
+    DETAILS.contains(&effect.code.as_str())
+}
+
+#[derive(Clone, Default, PartialEq)]
+struct Members {
+    lock: Option<Lock>,
+    holders: Vec<Member>,
+    waiters: Vec<Member>,
+}
+
+impl Members {
+    fn of(target: ViewHandle) -> Self {
+        let members = target.read(|detail: &LockDetail| Self {
+            lock: detail.lock.as_deref().cloned(),
+            holders: detail.holders.clone(),
+            // Plans name at most three.
+            waiters: detail.waiters.iter().take(3).cloned().collect(),
+        });
+        members.unwrap_or_default()
+    }
+}
+
+pub(crate) fn summary(
+    target: ViewHandle,
+    review: &Review,
+    plan: &Plan,
+    gone: Memo<bool>,
+) -> impl IntoView + use<> {
+    let members = Memo::new(move |_| Members::of(target));
+    let first = review.seen.clone().map(|seen| match review.action {
+        Action::Release(_) | Action::Revoke(_) => holder(seen, members, gone),
+        Action::Cure(_) => subject("Znode", &seen),
+        _ if seen.path == review.subject => subject("Znode", &seen),
+        _ => subject("Item", &seen),
+    });
+    let mut next = 0;
+    let effects = plan.effects.iter().filter(|effect| !is_detail(effect)).map(|effect| {
+        let is_next = effect.code == "next_holder" && matches!(review.action, Action::Release(_));
+        if is_next {
+            next += 1;
+        }
+        let index = next;
+        if is_next { next_holder(index - 1, effect.clone(), members) } else { sentence(effect) }
+    });
+    let effects: Vec<_> = effects.collect();
+    view! {
+        <ol class="plan-summary" data-testid="plan-course">{first} {effects}</ol>
+        {warning_list(&plan.warnings)}
+        {excluded_znodes(&plan.excluded)}
+    }
+}
+
+fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyView {
+    let czxid = seen.czxid;
+    let member = latest(move || members.read().holders.iter().find(|holder| holder.czxid == czxid).cloned());
+    let name = move || {
+        member.read().as_ref().map(member_name).unwrap_or_else(|| {
+            let session = || seen.session.map(|session| session.to_string());
+            seen.identity.clone().or_else(session).unwrap_or_else(|| seen.path.name().to_owned())
+        })
+    };
+    let created = seen.created;
+    // The lock knows when its first holder acquired it. The znode only tells when it started to wait.
+    let began = move || {
+        let members = members.read();
+        let is_first = members.holders.first().is_some_and(|holder| holder.czxid == czxid);
+        let tenure = members.lock.as_ref().filter(|_| is_first).and_then(|lock| lock.held_since);
+        Some(tenure.unwrap_or(created))
+    };
+    let client = move || {
+        let client = member.read().as_ref()?.client.clone()?;
+        Some(
+            view! { <span class="mono soft client">{client.clone()} <CopyButton value=client what="address"/></span> },
+        )
+    };
+    let label = move || if gone.get() { "Held before" } else { "Holds now" };
+    let held_for = move || {
+        (!gone.get()).then(|| view! { <span class="plan-time soft">"held for " {elapsed(began)}</span> })
+    };
+    view! {
+        <li data-testid="plan-holder">
+            <span class="marker holds" aria-hidden="true"></span>
+            <span class="plan-label soft">{dynamic(label)}</span>
+            <span class="plan-who"><span class="strong">{dynamic(name)}</span> {dynamic(client)}</span>
+            {dynamic(held_for)}
+        </li>
+    }
+    .into_any()
+}
+
+/// Shows the plan's sentence until the live view has loaded.
+fn next_holder(index: usize, effect: PlanMessage, members: Memo<Members>) -> AnyView {
+    let member = Memo::new(move |_| members.read().waiters.get(index).cloned());
+    let row = move || match member.get() {
+        Some(member) => {
+            let created = member.created;
+            view! {
+                <span class="plan-label soft">"Gets it next"</span>
+                <span class="plan-who"><span class="strong">{member_name(&member)}</span></span>
+                <span class="plan-time soft">"waiting for " {elapsed(move || Some(created))}</span>
+            }
+            .into_any()
+        }
+        None => view! { <span class="plan-sentence">{prose(&effect.sentence)}</span> }.into_any(),
+    };
+    view! {
+        <li data-testid="plan-next">
+            <span class="marker waits" aria-hidden="true"></span>
+            {dynamic(row)}
+        </li>
+    }
+    .into_any()
+}
+
+fn subject(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
+    let created = seen.created;
+    view! {
+        <li>
+            <span class="marker holds" aria-hidden="true"></span>
+            <span class="plan-label soft">{kind}</span>
+            <span class="plan-who mono">{escape_invisible(seen.path.name())}</span>
+            <span class="plan-time soft">"created " {elapsed(move || Some(created))} " ago"</span>
+        </li>
+    }
+    .into_any()
+}
+
+fn sentence(effect: &PlanMessage) -> AnyView {
+    view! {
+        <li data-code=effect.code.clone()>
+            <span class="marker more" aria-hidden="true"></span>
+            <span class="plan-sentence">{prose(&effect.sentence)}</span>
+        </li>
+    }
+    .into_any()
+}
+
+/// `None` while the live view still shows the old holder.
+pub(crate) fn holds_now(target: ViewHandle, released: &ExpectedZnode) -> Option<String> {
+    let members = Members::of(target);
+    if members.holders.iter().any(|holder| holder.czxid == released.czxid) {
+        return None;
+    }
+    let names: Vec<String> = members.holders.iter().map(member_name).collect();
+    Some(text::holds_now(&names))
+}
+
+/// They open automatically when the plan has changed.
+pub(crate) fn details(
+    stage: RwSignal<Stage>,
+    review: StoredValue<Review>,
+    plan: Memo<Option<PlanBody>>,
+    changed: Memo<bool>,
+) -> impl IntoView {
+    let open = RwSignal::new(false);
+    Effect::new(move || {
+        if changed.get() {
+            open.set(true);
+        }
+    });
+    let element = NodeRef::<leptos::html::Details>::new();
+    let toggled = move |_| {
+        if let Some(details) = element.get_untracked() {
+            open.set(details.open());
+        }
+    };
+    let seen = move || {
+        review.with_value(|review| {
+            let now = stage.with(|stage| match stage {
+                Stage::Changed(_, Ok(plan)) => review.current_identity(&plan.plan).cloned(),
+                Stage::Changed(_, Err(_)) | Stage::Gone(_) => None,
+                other => other.plan().and_then(|plan| review.current_identity(&plan.plan).cloned()),
+            });
+            let seen = review.seen.as_ref()?;
+            Some(sheet_part("Target", identity_table(seen, now.as_ref(), "When opened")))
+        })
+    };
+    // Redraw only if these change, so that a long list keeps its scroll position.
+    let others = Memo::new(move |_| {
+        review.with_value(|review| {
+            stage.with(|stage| match stage {
+                Stage::Changed(plan, Ok(new)) => {
+                    Some((review.other_identities(&plan.plan), Some(review.other_identities(&new.plan))))
+                }
+                other => other.plan().map(|plan| (review.other_identities(&plan.plan), None)),
+            })
+        })
+    });
+    let has_no_target = review.with_value(|review| review.seen.is_none());
+    let others = move || {
+        let (old, now) = others.get()?;
+        let title = if has_no_target { "Target" } else { "Other znodes" };
+        (!old.is_empty() || now.as_ref().is_some_and(|now| !now.is_empty()))
+            .then(|| sheet_part(title, znode_table(&old, now.as_deref())))
+    };
+    let rest = move || {
+        let plan = plan.read();
+        let plan = &plan.as_ref()?.plan;
+        let effects: Vec<PlanMessage> =
+            plan.effects.iter().filter(|effect| is_detail(effect)).cloned().collect();
+        let effects = (!effects.is_empty()).then(|| sheet_part("Effects", sentences(&effects, "effects")));
+        Some(view! { {effects} {steps_and_checks(plan)} })
+    };
+    let count = move || {
+        plan.read().as_ref().map(|plan| text::plan_size(plan.plan.steps.len(), plan.plan.guards.len()))
+    };
+    let state = move || {
+        if changed.get() {
+            view! { <span class="warn">{level_mark(Level::Warn)} " Changed since you opened it"</span> }
+                .into_any()
+        } else {
+            view! { <span>{icon(Icon::CHECK)} " Unchanged since you opened it"</span> }.into_any()
+        }
+    };
+    view! {
+        <details class="technical" node_ref=element prop:open=move || open.get() on:toggle=toggled data-testid="plan-details">
+            <summary>
+                <span class="twist" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
+                <span class="strong">"Technical details"</span>
+                <span class="soft count">{dynamic(count)}</span>
+                <span class="soft state-words">{dynamic(state)}</span>
+            </summary>
+            {dynamic(seen)}
+            {dynamic(others)}
+            {dynamic(rest)}
+        </details>
+    }
+}

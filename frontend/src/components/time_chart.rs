@@ -1,0 +1,79 @@
+//! Charts over time. Each row is as wide as its container.
+
+use leptos::html::Div;
+use leptos::prelude::*;
+
+use crate::components::dynamic;
+use crate::state::utc_offset_minutes;
+use crate::timeline::{CHART_WIDTH, Shape, TimeRange};
+
+const HATCH: &str = "hatch";
+
+fn percent(position: f64) -> String {
+    format!("{:.3}%", position / CHART_WIDTH * 100.0)
+}
+
+/// The pattern of times without data. It must be in the page once.
+pub(crate) fn hatch_pattern() -> AnyView {
+    view! {
+        <svg class="hatch-pattern" width="0" height="0" aria-hidden="true">
+            <pattern id=HATCH width="8" height="8" patternUnits="userSpaceOnUse">
+                <path class="hatch-line" d="M-2 2 2-2M0 8 8 0M6 10 10 6"></path>
+            </pattern>
+        </svg>
+    }
+    .into_any()
+}
+
+/// Times without data are hatched. `marks` are drawn above the other shapes.
+pub(crate) fn time_chart(
+    gaps: impl Fn() -> Vec<(f64, f64)> + Send + 'static,
+    shapes: impl Fn() -> Vec<Shape> + Send + 'static,
+    marks: impl Fn() -> Vec<Shape> + Send + 'static,
+) -> AnyView {
+    let gap = |(left, right): (f64, f64)| {
+        view! { <rect x=percent(left) width=percent(right - left) height="100%" fill=format!("url(#{HATCH})")></rect> }
+    };
+    view! {
+        <svg class="time-chart" aria-hidden="true">
+            {dynamic(move || gaps().into_iter().map(gap).collect_view())}
+            <svg viewBox="0 0 1000 20" preserveAspectRatio="none" width="100%" height="100%">
+                {dynamic(move || paths(shapes()))}
+                {dynamic(move || paths(marks()))}
+            </svg>
+        </svg>
+    }
+    .into_any()
+}
+
+fn paths(shapes: Vec<Shape>) -> impl IntoView {
+    shapes.into_iter().map(|(class, path)| view! { <path class=class d=path></path> }).collect_view()
+}
+
+/// The position of the pointer in a chart, from 0 to [`CHART_WIDTH`].
+pub(crate) fn pointer_position(chart: NodeRef<Div>, event: &web_sys::MouseEvent) -> Option<f64> {
+    let bounds = chart.get_untracked()?.get_bounding_client_rect();
+    let share = (f64::from(event.client_x()) - bounds.left()) / bounds.width().max(1.0);
+    Some(share.clamp(0.0, 1.0) * CHART_WIDTH)
+}
+
+/// Names in the bars of a chart. They are cut off where their bar ends.
+pub(crate) fn bar_names(names: impl Fn() -> Vec<((f64, f64), String)> + Send + 'static) -> AnyView {
+    let name = |((left, right), name): ((f64, f64), String)| {
+        view! { <svg x=percent(left) width=percent(right - left)><text x="6" y="24">{name}</text></svg> }
+    };
+    let names = move || names().into_iter().map(name).collect_view();
+    view! { <svg class="bar-names" aria-hidden="true">{dynamic(names)}</svg> }.into_any()
+}
+
+/// At most `count` times, above or below a chart.
+pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static, count: i64) -> AnyView {
+    let label = |(position, label): (f64, String)| {
+        view! { <text x=percent(position) y="12" text-anchor="middle">{label}</text> }
+    };
+    let labels = move || {
+        let range = range();
+        range.ticks(count, utc_offset_minutes(range.to)).into_iter().map(label).collect_view()
+    };
+    view! { <svg class="time-axis" aria-hidden="true">{dynamic(labels)}</svg> }.into_any()
+}

@@ -1,0 +1,229 @@
+//! Long lists that render only their visible rows.
+
+use std::hash::Hash;
+use std::ops::Range;
+use std::time::Duration;
+
+use leptos::html::Div;
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::closure::Closure;
+
+use crate::components::keyed_rows;
+use crate::lists::{OrderInput, StableOrder, scroll_to, visible};
+use crate::state::browser_time_ms;
+
+/// Narrower lists have two lines per row.
+pub(crate) const NARROW_WIDTH: f64 = 620.0;
+/// With one and two lines. Same as in the style sheet.
+const ROW_HEIGHTS: [f64; 2] = [32.0, 56.0];
+
+#[derive(Clone, Copy)]
+pub(crate) struct ListHandle {
+    container: NodeRef<Div>,
+    row: RwSignal<f64>,
+    pub(crate) range: RwSignal<Range<usize>>,
+    /// Whether the pointer or the focus is in the list.
+    paused: RwSignal<bool>,
+}
+
+impl ListHandle {
+    pub(crate) fn new() -> Self {
+        Self {
+            container: NodeRef::new(),
+            row: RwSignal::new(ROW_HEIGHTS[0]),
+            range: RwSignal::new(0..0),
+            paused: RwSignal::new(false),
+        }
+    }
+
+    pub(crate) fn stable_order<K, S>(
+        self,
+        keys: Memo<Vec<K>>,
+        source: impl Fn() -> S + Send + Sync + 'static,
+    ) -> Memo<StableOrder<K, S>>
+    where
+        K: Clone + Eq + Hash + Send + Sync + 'static,
+        S: PartialEq + Send + Sync + 'static,
+    {
+        let ticks = RwSignal::new(0_u32);
+        let order = Memo::new(move |before: Option<&StableOrder<K, S>>| {
+            let (source, paused, visible) = (source(), self.paused.get(), self.range.get_untracked());
+            let (now, tick) = (browser_time_ms(), ticks.get());
+            keys.with(|keys| {
+                StableOrder::next(before, OrderInput { keys, source, paused, visible, now, tick })
+            })
+        });
+        Effect::new(move || {
+            // Run again even if the order did not change.
+            ticks.track();
+            let tick = move || {
+                let _ = ticks.try_update(|ticks| *ticks = ticks.wrapping_add(1));
+            };
+            match order.with(|order| order.next_update_ms) {
+                Some(0) => {
+                    if let Ok(frame) = request_animation_frame_with_handle(tick) {
+                        on_cleanup(move || frame.cancel());
+                    }
+                }
+                Some(wait) => {
+                    let wait = Duration::from_millis(wait.unsigned_abs());
+                    if let Ok(timer) = set_timeout_with_handle(tick, wait) {
+                        on_cleanup(move || timer.clear());
+                    }
+                }
+                None => {}
+            }
+        });
+        order
+    }
+
+    pub(crate) fn reveal(self, index: usize) {
+        let Some(element) = self.container.get_untracked() else { return };
+        let height = f64::from(element.client_height());
+        if let Some(top) = scroll_to(index, self.row.get_untracked(), f64::from(element.scroll_top()), height)
+        {
+            element.set_scroll_top(top as i32);
+        }
+    }
+
+    pub(crate) fn to_top(self) {
+        if let Some(element) = self.container.get_untracked() {
+            element.set_scroll_top(0);
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct ListKind {
+    pub(crate) role: &'static str,
+    pub(crate) class: &'static str,
+    pub(crate) label: &'static str,
+    pub(crate) one_line: bool,
+}
+
+/// `slice` returns the keys of a range. Rows read their data from signals, so that they are rendered only once.
+pub(crate) fn virtual_rows<K, S, F>(
+    handle: ListHandle,
+    kind: ListKind,
+    head: AnyView,
+    count: Memo<usize>,
+    slice: S,
+    render: F,
+) -> impl IntoView
+where
+    K: Clone + Eq + Hash + Send + Sync + 'static,
+    S: Fn(Range<usize>) -> Vec<K> + Send + Sync + 'static,
+    F: Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
+{
+    let size = RwSignal::new((f64::MAX, 800.0));
+    let top = RwSignal::new(0.0);
+    let paused = handle.paused;
+    let row = Memo::new(move |_| ROW_HEIGHTS[usize::from(size.get().0 < NARROW_WIDTH && !kind.one_line)]);
+    Effect::new(move || handle.row.set(row.get()));
+    let range = Memo::new(move |_| visible(count.get(), row.get(), top.get(), size.get().1));
+    Effect::new(move || handle.range.set(range.get()));
+    observe_size(handle.container, size);
+
+    let keys = move || slice(range.get());
+    let render = move |key: K, index: ReadSignal<usize>| {
+        let index = Signal::derive(move || range.read().start + index.get());
+        render(key, index)
+    };
+    // The list may lose the focus after it was removed.
+    let container = move || handle.container.try_get_untracked().flatten();
+    let scrolled = move |_| {
+        if let Some(element) = container() {
+            top.set(f64::from(element.scroll_top()));
+        }
+    };
+    let focus_left = move |event: web_sys::FocusEvent| {
+        let next = event.related_target().and_then(|target| target.dyn_into::<web_sys::Node>().ok());
+        let inside = container().is_some_and(|list| list.contains(next.as_ref()));
+        if !inside {
+            let _ = paused.try_set(false);
+        }
+    };
+    view! {
+        <div
+            class=format!("rows {}", kind.class)
+            role=kind.role
+            aria-label=kind.label
+            aria-rowcount=move || (kind.role == "grid").then(|| (count.get() + 1).to_string())
+            node_ref=handle.container
+            on:scroll=scrolled
+            on:pointerenter=move |event| paused.set(event.pointer_type() == "mouse")
+            on:pointerleave=move |_| paused.set(false)
+            on:focusin=move |_| paused.set(true)
+            on:focusout=focus_left
+        >
+            {head}
+            <div class="rows-space" role="presentation" style:height=move || format!("{}px", count.get() as f64 * row.get())>
+                <div
+                    class="rows-window"
+                    role="presentation"
+                    style:transform=move || format!("translateY({}px)", range.get().start as f64 * row.get())
+                >
+                    {keyed_rows(keys, render)}
+                </div>
+            </div>
+        </div>
+    }
+}
+
+/// For a list on a page that scrolls itself. It grows with its rows, up to a limit in the style sheet.
+pub(crate) fn rows_box(class: &'static str, count: Memo<usize>, rows: impl IntoView + 'static) -> AnyView {
+    let height = move || format!("calc({} * var(--line-height) + var(--head-height))", count.get());
+    view! { <div class=format!("rows-box {class}") style:height=height>{rows.into_any()}</div> }.into_any()
+}
+
+fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
+    let observer = StoredValue::new_local(None::<(web_sys::ResizeObserver, Closure<dyn FnMut()>)>);
+    Effect::new(move || {
+        let Some(element) = element.get() else { return };
+        let measured = element.clone();
+        let measure = move || {
+            let now = (f64::from(measured.client_width()), f64::from(measured.client_height()));
+            // Hidden lists keep their last size.
+            if now.0 > 0.0 {
+                let _ = size.try_maybe_update(|size| (std::mem::replace(size, now) != now, ()));
+            }
+        };
+        measure();
+        let changed = Closure::<dyn FnMut()>::new(measure);
+        if let Ok(resize_observer) = web_sys::ResizeObserver::new(changed.as_ref().unchecked_ref()) {
+            resize_observer.observe(&element);
+            observer.set_value(Some((resize_observer, changed)));
+        }
+    });
+    on_cleanup(move || {
+        let _ = observer.try_update_value(|observer| {
+            if let Some((resize_observer, changed)) = observer.take() {
+                resize_observer.disconnect();
+                drop(changed);
+            }
+        });
+    });
+}
+
+pub(crate) fn focused_row() -> Option<web_sys::Element> {
+    document().active_element()?.closest("[data-row]").ok().flatten()
+}
+
+/// Starts with the first row if none has the focus.
+pub(crate) fn focus_next_row(forward: bool) -> bool {
+    let current = focused_row();
+    let next = match &current {
+        Some(row) if forward => row.next_element_sibling(),
+        Some(row) => row.previous_element_sibling(),
+        None => document().query_selector("[data-row]").ok().flatten(),
+    };
+    match next.and_then(|row| row.dyn_into::<web_sys::HtmlElement>().ok()) {
+        Some(row) => row.focus().is_ok(),
+        None => current.is_some(),
+    }
+}
+
+pub(crate) fn slice_rows<K: Clone>(keys: &[K], range: Range<usize>) -> Vec<K> {
+    keys.get(range.start..range.end.min(keys.len())).map(<[K]>::to_vec).unwrap_or_default()
+}

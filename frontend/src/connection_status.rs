@@ -1,0 +1,123 @@
+//! State of the connection from the browser to ZooKeeper, and the delay between connection attempts.
+
+use crate::format::{format_duration, format_number};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ConnectionStatus {
+    Offline,
+    Connecting,
+    /// Milliseconds since the last message from the console.
+    Disconnected(u64),
+    ConnectingToZooKeeper,
+    /// Znodes read so far and in total (0 if unknown).
+    Scanning(u64, u64),
+    /// The page shows a moment in the past. In a gap it shows the last known state before it.
+    Past {
+        in_gap: bool,
+    },
+    /// Milliseconds since the last answer of ZooKeeper.
+    Live(u64),
+    /// Milliseconds since the console lost ZooKeeper; `None` while it reads everything again.
+    Stale(Option<u64>),
+    /// ZooKeeper has lost its quorum.
+    ReadOnly,
+    Failed(String),
+}
+
+impl ConnectionStatus {
+    /// For tests.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Offline => "offline",
+            Self::Connecting => "connecting",
+            Self::Disconnected(_) => "lost",
+            Self::ConnectingToZooKeeper => "reaching",
+            Self::Scanning(..) => "scanning",
+            Self::Past { .. } => "past",
+            Self::Live(_) => "live",
+            Self::Stale(_) => "stale",
+            Self::ReadOnly => "read_only",
+            Self::Failed(_) => "failed",
+        }
+    }
+
+    pub fn label(&self) -> String {
+        match self {
+            Self::Offline => "browser offline".to_owned(),
+            Self::Connecting => "connecting".to_owned(),
+            Self::Disconnected(millis) => format!("disconnected · stale {}", format_duration(*millis)),
+            Self::ConnectingToZooKeeper => "connecting to ZooKeeper".to_owned(),
+            Self::Scanning(read, 0) => format!("scanning · {}", format_number(*read)),
+            Self::Scanning(read, total) => format!("scanning · {} %", (read * 100 / total).min(100)),
+            Self::Past { .. } => "not live".to_owned(),
+            Self::Live(millis) => format!("live · {}", format_duration(*millis)),
+            Self::Stale(None) => "stale".to_owned(),
+            Self::Stale(Some(millis)) => format!("stale {}", format_duration(*millis)),
+            Self::ReadOnly => "ZooKeeper read-only".to_owned(),
+            Self::Failed(_) => "failed".to_owned(),
+        }
+    }
+
+    pub fn description(&self) -> String {
+        let text = match self {
+            Self::Offline => "This browser is offline. The data is outdated.",
+            Self::Connecting => "Connecting to the console.",
+            Self::Disconnected(_) => "The console is unreachable. Reconnecting.",
+            Self::ConnectingToZooKeeper => "The console is connecting to ZooKeeper.",
+            Self::Scanning(read, 0) => return format!("{} znodes read", format_number(*read)),
+            Self::Scanning(read, total) => {
+                return format!("{} of about {} znodes read", format_number(*read), format_number(*total));
+            }
+            Self::Past { in_gap: false } => "This page shows the past.",
+            Self::Past { in_gap: true } => {
+                "The console recorded nothing at this moment. This page shows the last known state before it."
+            }
+            Self::Live(_) => "All data is up to date. The time shows ZooKeeper's last answer.",
+            Self::Stale(_) => {
+                "The console has lost ZooKeeper or is loading all znodes again. The data may be outdated."
+            }
+            Self::ReadOnly => "ZooKeeper has lost its quorum and is read-only.",
+            Self::Failed(error) => error,
+        };
+        text.to_owned()
+    }
+}
+
+const DELAYS_MS: [u32; 6] = [0, 2_000, 5_000, 10_000, 20_000, 30_000];
+
+/// Delay before attempt number `attempt`, counted from the last working connection. `random` (0 to 1) spreads the
+/// browsers that a restarted server disconnects at the same moment.
+pub fn reconnect_delay_ms(attempt: usize, random: f64) -> u32 {
+    let step = DELAYS_MS[attempt.min(DELAYS_MS.len() - 1)];
+    let random = random.clamp(0.0, 1.0);
+    if step == 0 { (random * 300.0) as u32 } else { (f64::from(step) * (0.8 + 0.4 * random)) as u32 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scan_progress_handles_unknown_total() {
+        assert_eq!(ConnectionStatus::Scanning(1_200, 0).label(), "scanning · 1\u{202f}200");
+        assert_eq!(ConnectionStatus::Scanning(50, 200).label(), "scanning · 25 %");
+        assert_eq!(ConnectionStatus::Scanning(500, 200).label(), "scanning · 100 %");
+        assert_eq!(ConnectionStatus::Live(449).label(), "live · 0.4 s");
+    }
+
+    #[test]
+    fn delays_grow_to_half_a_minute() {
+        assert_eq!(reconnect_delay_ms(0, 0.0), 0);
+        assert_eq!(reconnect_delay_ms(1, 0.5), 2_000);
+        assert_eq!(reconnect_delay_ms(2, 0.5), 5_000);
+        assert_eq!(reconnect_delay_ms(99, 0.5), 30_000);
+    }
+
+    #[test]
+    fn delays_are_randomised() {
+        assert_eq!(reconnect_delay_ms(0, 1.0), 300);
+        assert_eq!(reconnect_delay_ms(1, 0.0), 1_600);
+        assert_eq!(reconnect_delay_ms(1, 1.0), 2_400);
+        assert_eq!(reconnect_delay_ms(1, 7.0), 2_400);
+    }
+}

@@ -1,0 +1,249 @@
+//! Durations, numbers and timestamps as text.
+
+mod bytes;
+mod diff;
+mod draft;
+mod names;
+mod timestamps;
+
+use std::time::{Duration, UNIX_EPOCH};
+
+pub use zooscope_protocol::escape::escape_invisible;
+
+pub use self::bytes::*;
+pub use self::diff::*;
+pub use self::draft::*;
+pub use self::names::*;
+pub use self::timestamps::*;
+
+/// Shown instead of an unknown value. Never show 0 for it.
+pub const UNKNOWN: &str = "–";
+
+const LAST_MILLIS_OF_9999: i64 = 253_402_300_799_999;
+
+/// `0.4 s`, `42 s`, `2m 14s`, `3h 05m` or `4d 11h`.
+pub fn format_duration(millis: u64) -> String {
+    let seconds = millis / 1000;
+    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    if millis < 10_000 {
+        format!("{}.{} s", seconds, millis % 1000 / 100)
+    } else if minutes == 0 {
+        format!("{seconds} s")
+    } else if hours == 0 {
+        format!("{minutes}m {:02}s", seconds % 60)
+    } else if days == 0 {
+        format!("{hours}h {:02}m", minutes % 60)
+    } else {
+        format!("{days}d {:02}h", hours % 24)
+    }
+}
+
+/// Like [`format_duration`], without tenths of a second. For values that update once a second.
+pub fn format_duration_seconds(millis: u64) -> String {
+    if millis < 10_000 { format!("{} s", millis / 1000) } else { format_duration(millis) }
+}
+
+/// `31 ms`, or like [`format_duration`] from one second on.
+pub fn format_latency(millis: u64) -> String {
+    if millis < 1_000 { format!("{millis} ms") } else { format_duration(millis) }
+}
+
+/// Time left, rounded up to seconds; `now` at the end.
+pub fn format_countdown(millis: i64) -> String {
+    match u64::try_from(millis) {
+        Ok(millis) if millis > 0 => format_duration_seconds(millis.div_ceil(1000) * 1000),
+        _ => "now".to_owned(),
+    }
+}
+
+/// Severity of a value or finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    Ok,
+    Watch,
+    Warn,
+    Critical,
+}
+
+/// `–` if unknown, otherwise `0`, `0.02`, `3.1` or `88`.
+pub fn format_rate(per_second: Option<f64>) -> String {
+    match per_second {
+        None => UNKNOWN.to_owned(),
+        Some(rate) if rate < 0.005 => "0".to_owned(),
+        Some(rate) if rate < 0.095 => format!("{rate:.2}"),
+        Some(rate) if rate < 9.95 => format!("{rate:.1}"),
+        Some(rate) => format_number(rate.round() as u64),
+    }
+}
+
+/// `1 204`, with a narrow no-break space.
+pub fn format_number(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::with_capacity(digits.len() + digits.len() / 3 * 3);
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            text.push('\u{202f}');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// `512 B`, `1.5 kB` or `2.0 MB`.
+pub fn format_size(bytes: u64) -> String {
+    match bytes {
+        0..1_000 => format!("{bytes} B"),
+        1_000..1_000_000 => format!("{:.1} kB", bytes as f64 / 1e3),
+        _ => format!("{:.1} MB", bytes as f64 / 1e6),
+    }
+}
+
+/// The beginning of data as one line of text, or in hexadecimal if it is no text.
+pub fn format_preview(data: &[u8]) -> String {
+    match truncated_text(data) {
+        Some(text) => escape_invisible(&text.split_whitespace().collect::<Vec<_>>().join(" ")),
+        None => data.iter().take(24).map(|byte| format!("{byte:02x} ")).collect(),
+    }
+}
+
+/// The beginning of a text, without a truncated character at its end. `None` if it is not UTF-8.
+pub fn truncated_text(data: &[u8]) -> Option<&str> {
+    match std::str::from_utf8(data) {
+        Err(error) if error.error_len().is_none() => std::str::from_utf8(&data[..error.valid_up_to()]).ok(),
+        text => text.ok(),
+    }
+}
+
+/// Reads `90s`, `30m`, `12h` or `7d` as milliseconds.
+pub fn parse_duration(text: &str) -> Option<u64> {
+    const UNITS: [(char, u64); 4] = [('s', 1_000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
+    let (number, millis) =
+        UNITS.iter().find_map(|(unit, millis)| Some((text.trim().strip_suffix(*unit)?, millis)))?;
+    number.trim().parse::<u64>().ok()?.checked_mul(*millis).filter(|millis| *millis > 0)
+}
+
+/// `2026-03-04 05:06:07.089`, for times from 1970 to 9999.
+pub fn format_timestamp(epoch_millis: i64, offset_minutes: i64) -> String {
+    let local = epoch_millis.saturating_add(offset_minutes * 60_000).clamp(0, LAST_MILLIS_OF_9999);
+    let time = UNIX_EPOCH + Duration::from_millis(local.unsigned_abs());
+    humantime::format_rfc3339_millis(time).to_string().replace('T', " ").replace('Z', "")
+}
+
+pub fn format_time(epoch_millis: i64, offset_minutes: i64) -> String {
+    format_timestamp(epoch_millis, offset_minutes).split_off(11)
+}
+
+/// The points of a polyline; empty for fewer than two values. The scale starts at 0.
+pub fn points(values: &[u32], width: f64, height: f64) -> String {
+    if values.len() < 2 {
+        return String::new();
+    }
+    let most = f64::from(values.iter().copied().max().unwrap_or(0).max(1));
+    let step = width / (values.len() - 1) as f64;
+    let point = |(index, value): (usize, &u32)| {
+        let y = height - f64::from(*value) / most * (height - 2.0) - 1.0;
+        format!("{:.1},{y:.1}", index as f64 * step)
+    };
+    values.iter().enumerate().map(point).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_have_at_most_two_units() {
+        let cases = [
+            (0, "0.0 s"),
+            (449, "0.4 s"),
+            (9_999, "9.9 s"),
+            (10_000, "10 s"),
+            (59_999, "59 s"),
+            (60_000, "1m 00s"),
+            (134_000, "2m 14s"),
+            (3_599_999, "59m 59s"),
+            (3_600_000, "1h 00m"),
+            (11_100_000, "3h 05m"),
+            (86_400_000, "1d 00h"),
+            (385_200_000, "4d 11h"),
+        ];
+        for (millis, text) in cases {
+            assert_eq!(format_duration(millis), text);
+        }
+        assert_eq!(format_duration_seconds(9_999), "9 s");
+        assert_eq!(format_duration_seconds(134_000), "2m 14s");
+        assert_eq!((format_latency(999), format_latency(1_000)), ("999 ms".to_owned(), "1.0 s".to_owned()));
+    }
+
+    #[test]
+    fn countdown_ends_at_now() {
+        assert_eq!(format_countdown(7_001), "8 s");
+        assert_eq!(format_countdown(1), "1 s");
+        assert_eq!(format_countdown(0), "now");
+        assert_eq!(format_countdown(-5_000), "now");
+        assert_eq!(format_countdown(134_000), "2m 14s");
+    }
+
+    #[test]
+    fn unknown_rate_is_not_zero() {
+        assert_eq!(format_rate(None), "–");
+        assert_eq!(format_rate(Some(0.0)), "0");
+        assert_eq!(format_rate(Some(0.02)), "0.02");
+        assert_eq!(format_rate(Some(3.12)), "3.1");
+        assert_eq!(format_rate(Some(88.4)), "88");
+    }
+
+    #[test]
+    fn numbers_are_grouped_by_three() {
+        assert_eq!(format_number(7), "7");
+        assert_eq!(format_number(999), "999");
+        assert_eq!(format_number(1_204), "1\u{202f}204");
+        assert_eq!(format_number(12_345_678), "12\u{202f}345\u{202f}678");
+    }
+
+    #[test]
+    fn sizes_have_a_unit() {
+        assert_eq!(format_size(999), "999 B");
+        assert_eq!(format_size(1_500), "1.5 kB");
+        assert_eq!(format_size(2_000_000), "2.0 MB");
+    }
+
+    #[test]
+    fn preview_is_one_line() {
+        assert_eq!(format_preview(b"{\n  \"a\": 1\n}"), "{ \"a\": 1 }");
+        assert_eq!(format_preview("büro".as_bytes().split_at(2).0), "b");
+        assert_eq!(format_preview(&[0x1f, 0x8b, 8]), "1f 8b 08 ");
+    }
+
+    #[test]
+    fn duration_has_a_unit() {
+        assert_eq!(parse_duration(" 90s"), Some(90_000));
+        assert_eq!(parse_duration("7d"), Some(604_800_000));
+        for wrong in ["", "m", "5", "-5m", "0h", "1.5h", "99999999999999999d"] {
+            assert_eq!(parse_duration(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn timestamps_follow_the_calendar() {
+        assert_eq!(format_timestamp(0, 0), "1970-01-01 00:00:00.000");
+        assert_eq!(format_timestamp(951_782_400_000, 0), "2000-02-29 00:00:00.000");
+        assert_eq!(format_timestamp(1_772_600_767_089, 0), "2026-03-04 05:06:07.089");
+        assert_eq!(format_timestamp(1_772_600_767_089, 120), "2026-03-04 07:06:07.089");
+        assert_eq!(format_timestamp(-1, 0), "1970-01-01 00:00:00.000");
+        assert_eq!(format_timestamp(i64::MAX, 0), "9999-12-31 23:59:59.999");
+        assert_eq!(format_time(1_772_600_767_089, 0), "05:06:07.089");
+    }
+
+    #[test]
+    fn line_needs_two_points() {
+        assert_eq!(points(&[], 60.0, 16.0), "");
+        assert_eq!(points(&[5], 60.0, 16.0), "");
+    }
+
+    #[test]
+    fn scale_starts_at_zero() {
+        assert_eq!(points(&[0, 10, 5], 60.0, 16.0), "0.0,15.0 30.0,1.0 60.0,8.0");
+        assert_eq!(points(&[0, 0], 60.0, 16.0), "0.0,15.0 60.0,15.0");
+    }
+}

@@ -1,0 +1,197 @@
+//! The data of znodes: its encodings, and the formats in which it can be shown.
+
+mod json;
+mod layers;
+mod protobuf;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::format::{escape_invisible, truncated_text};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataFormat {
+    Text,
+    Json,
+    Xml,
+    Yaml,
+    /// Numbered fields, because the schema is unknown.
+    Protobuf,
+    /// 16 bytes per line, with offset and ASCII characters.
+    Hex,
+    /// 76 characters per line.
+    Base64,
+}
+
+impl DataFormat {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Json => "JSON",
+            Self::Xml => "XML",
+            Self::Yaml => "YAML",
+            Self::Protobuf => "protobuf",
+            Self::Hex => "hex",
+            Self::Base64 => "base64",
+        }
+    }
+}
+
+/// Data as it is stored, or without its outer encodings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ZnodeData {
+    pub bytes: Vec<u8>,
+    /// Whether these are only the first bytes.
+    pub truncated: bool,
+    /// Whether it may have Curator's framing.
+    pub is_queue_item: bool,
+    /// The removed encodings, the outermost first: `gzip`, `Java String`.
+    pub layers: Vec<String>,
+}
+
+impl ZnodeData {
+    /// The valid formats, the most readable first.
+    pub fn formats(&self) -> Vec<DataFormat> {
+        let text = self.text();
+        let json = text.filter(|text| json::is_valid(text, self.truncated)).map(|_| DataFormat::Json);
+        let plain = text.map(text_format);
+        let formats = if !self.is_printable() {
+            let protobuf = protobuf::is_message(&self.bytes).then_some(DataFormat::Protobuf);
+            [protobuf, Some(DataFormat::Hex), Some(DataFormat::Base64), plain]
+        } else if text.is_some_and(|text| text.trim_start().starts_with(['{', '['])) {
+            [json, plain, Some(DataFormat::Hex), Some(DataFormat::Base64)]
+        } else {
+            [plain, json, Some(DataFormat::Hex), Some(DataFormat::Base64)]
+        };
+        formats.into_iter().flatten().collect()
+    }
+
+    /// Whether it is UTF-8 without control characters.
+    pub fn is_printable(&self) -> bool {
+        let is_unprintable = |c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t');
+        self.text().is_some_and(|text| !text.contains(is_unprintable))
+    }
+
+    /// Stops soon after `max` bytes of text. Formats that are not valid for the data are empty.
+    pub fn render(&self, format: DataFormat, max: usize) -> String {
+        let text = self.text().unwrap_or_default();
+        match format {
+            DataFormat::Text | DataFormat::Xml | DataFormat::Yaml => {
+                escape_invisible(&text[..text.ceil_char_boundary(max.saturating_add(1))])
+            }
+            DataFormat::Json => escape_invisible(&json::indent(text, max)),
+            DataFormat::Protobuf => protobuf::fields(&self.bytes, max),
+            DataFormat::Hex => hex(&self.bytes, max),
+            DataFormat::Base64 => {
+                let lines = self.bytes[..self.bytes.len().min(max)].chunks(57);
+                lines.map(|line| STANDARD.encode(line)).collect::<Vec<_>>().join("\n")
+            }
+        }
+    }
+
+    /// `None` if it is not UTF-8.
+    fn text(&self) -> Option<&str> {
+        if self.truncated { truncated_text(&self.bytes) } else { std::str::from_utf8(&self.bytes).ok() }
+    }
+}
+
+fn text_format(text: &str) -> DataFormat {
+    let trimmed = text.trim();
+    let is_entry = |line: &str| {
+        let key = line.split_once(':').filter(|(_, value)| value.is_empty() || value.starts_with(' '));
+        line.starts_with("- ") || key.is_some_and(|(key, _)| !key.contains(' '))
+    };
+    let mut entries = trimmed.lines().filter(|line| !line.is_empty() && !line.starts_with([' ', '#']));
+    if trimmed.starts_with('<') && trimmed.ends_with('>') {
+        DataFormat::Xml
+    } else if trimmed.starts_with("---\n") || (trimmed.contains('\n') && entries.all(is_entry)) {
+        DataFormat::Yaml
+    } else {
+        DataFormat::Text
+    }
+}
+
+/// Stops soon after `max` bytes of text.
+fn hex(data: &[u8], max: usize) -> String {
+    let mut text = String::new();
+    for (index, line) in data.chunks(16).enumerate() {
+        if text.len() > max {
+            break;
+        }
+        text.push_str(&format!("{:06x}  ", index * 16));
+        for column in 0..16 {
+            match line.get(column) {
+                Some(byte) => text.push_str(&format!("{byte:02x} ")),
+                None => text.push_str("   "),
+            }
+            if column == 7 {
+                text.push(' ');
+            }
+        }
+        text.push(' ');
+        let shown = |byte: &u8| if (0x20..0x7f).contains(byte) { *byte as char } else { '·' };
+        text.extend(line.iter().map(shown));
+        text.push('\n');
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stored(bytes: &[u8]) -> ZnodeData {
+        ZnodeData { bytes: bytes.to_vec(), ..ZnodeData::default() }
+    }
+
+    #[test]
+    fn most_readable_format_is_first() {
+        for (data, expected) in [
+            (b"{\"a\": 1}".as_slice(), DataFormat::Json),
+            (b"10.2.0.7", DataFormat::Text),
+            (b"42", DataFormat::Text),
+            (b"{a}", DataFormat::Text),
+            (b"", DataFormat::Text),
+            (b"note: one\nand two", DataFormat::Text),
+            (b"# comment\nhosts:\n  - a\nport: 1\n", DataFormat::Yaml),
+            (b"<?xml version=\"1.0\"?>\n<a/>\n", DataFormat::Xml),
+            (b"\x08\x01", DataFormat::Protobuf),
+            (&[0xff, 0x00], DataFormat::Hex),
+            (b"a\0b", DataFormat::Hex),
+        ] {
+            assert_eq!(stored(data).formats()[0], expected, "{data:?}");
+        }
+    }
+
+    #[test]
+    fn hex_shows_offset_and_characters() {
+        let text = stored(b"0123456789abcdef\xff").render(DataFormat::Hex, usize::MAX);
+        assert_eq!(
+            text,
+            "000000  30 31 32 33 34 35 36 37  38 39 61 62 63 64 65 66  0123456789abcdef\n\
+             000010  ff                                                ·\n"
+        );
+    }
+
+    #[test]
+    fn base64_is_padded_and_wrapped() {
+        let base64 = |data: &[u8]| stored(data).render(DataFormat::Base64, usize::MAX);
+        assert_eq!(base64(b"fo"), "Zm8=");
+        assert_eq!(base64(&[0xff; 58]).lines().map(str::len).collect::<Vec<_>>(), [76, 4]);
+    }
+
+    #[test]
+    fn invisible_characters_are_escaped() {
+        assert_eq!(escape_invisible("a\u{202e}b\u{1b}c\n"), "a\\u{202e}b\\u{1b}c\n");
+        assert_eq!(stored(b"\"\x1b\"").render(DataFormat::Text, 10), "\"\\u{1b}\"");
+    }
+
+    #[test]
+    fn text_may_end_within_a_character() {
+        let text = "é".repeat(10);
+        let data = ZnodeData { truncated: true, ..stored(&text.as_bytes()[..9]) };
+        assert_eq!(data.render(DataFormat::Text, usize::MAX), "éééé");
+        assert!(!stored(&text.as_bytes()[..9]).is_printable());
+        assert_eq!(data.render(DataFormat::Text, 2), "éé", "it is longer than the limit if there is more");
+    }
+}

@@ -1,0 +1,214 @@
+//! Removes compression and the framing of programs, one layer after the other.
+
+use miniz_oxide::inflate::TINFLStatus;
+use miniz_oxide::inflate::core::inflate_flags::{
+    TINFL_FLAG_PARSE_ZLIB_HEADER, TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF,
+};
+use miniz_oxide::inflate::core::{DecompressorOxide, decompress};
+use zooscope_protocol::Item;
+
+use super::ZnodeData;
+
+/// A small znode could contain gigabytes.
+const MAX_DECOMPRESSED_BYTES: usize = 8 * 1024 * 1024;
+const MAX_LAYERS: usize = 4;
+
+const JAVA_STREAM: [u8; 4] = [0xac, 0xed, 0, 5];
+
+impl ZnodeData {
+    #[must_use]
+    pub fn decoded(mut self) -> Self {
+        if self.is_queue_item
+            && let Some(item) = Item::without_curator_frame(&self.bytes)
+        {
+            self.bytes = item.to_vec();
+            self.layers.push("Curator item".to_owned());
+        }
+        while self.layers.len() < MAX_LAYERS
+            && let Some((name, bytes, truncated)) = remove_layer(&self.bytes, self.truncated)
+        {
+            self.bytes = bytes;
+            self.truncated |= truncated;
+            self.layers.push(name.to_owned());
+        }
+        self.layers.extend(java_class(&self.bytes).map(|class| format!("Java {class}")));
+        self
+    }
+}
+
+/// Returns the name of the outermost layer, and the data in it. The last value is whether there is more.
+fn remove_layer(data: &[u8], truncated: bool) -> Option<(&'static str, Vec<u8>, bool)> {
+    if let Some(deflated) = without_gzip_header(data) {
+        // Behind the data are its checksum and length. There may be more after them.
+        const TRAILER_BYTES: usize = 8;
+        let (bytes, is_cut, rest) = inflate(deflated, 0, truncated)?;
+        return Some(("gzip", bytes, is_cut || rest > TRAILER_BYTES));
+    }
+    if data.first() == Some(&0x78)
+        && let Some((bytes, is_cut, _)) = inflate(data, TINFL_FLAG_PARSE_ZLIB_HEADER, truncated)
+    {
+        return Some(("zlib", bytes, is_cut));
+    }
+    let string = java_string(data).map(|string| ("Java String", string.to_vec(), false));
+    string.or_else(|| hbase_message(data).map(|message| ("HBase", message.to_vec(), false)))
+}
+
+fn without_gzip_header(data: &[u8]) -> Option<&[u8]> {
+    const CHECKSUM: u8 = 2;
+    const EXTRA: u8 = 4;
+    const NAME: u8 = 8;
+    const COMMENT: u8 = 16;
+    let (&[0x1f, 0x8b, 8, flags, ..], mut rest) = data.split_first_chunk::<10>()? else { return None };
+    if flags & EXTRA != 0 {
+        let (length, extra) = rest.split_first_chunk::<2>()?;
+        rest = extra.get(usize::from(u16::from_le_bytes(*length))..)?;
+    }
+    for text in [NAME, COMMENT] {
+        if flags & text != 0 {
+            let end = rest.iter().position(|byte| *byte == 0)?;
+            rest = &rest[end + 1..];
+        }
+    }
+    if flags & CHECKSUM != 0 { rest.get(2..) } else { Some(rest) }
+}
+
+/// Returns the decompressed data, whether it is only the beginning, and how many bytes follow the compressed data.
+fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, usize)> {
+    let flags = flags | TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
+    let mut decompressor = Box::<DecompressorOxide>::default();
+    let mut output = vec![0; 64 * 1024];
+    let (mut read, mut written) = (0, 0);
+    let is_complete = loop {
+        let (status, consumed, produced) =
+            decompress(&mut decompressor, data.get(read..)?, &mut output, written, flags);
+        read += consumed;
+        written += produced;
+        match status {
+            TINFLStatus::Done => break true,
+            TINFLStatus::HasMoreOutput if output.len() < MAX_DECOMPRESSED_BYTES => {
+                output.resize(output.len() * 2, 0);
+            }
+            TINFLStatus::HasMoreOutput => break false,
+            TINFLStatus::FailedCannotMakeProgress if truncated => break false,
+            _ => return None,
+        }
+    };
+    output.truncate(written);
+    Some((output, !is_complete, data.len().saturating_sub(read)))
+}
+
+fn java_string(data: &[u8]) -> Option<&[u8]> {
+    let (length, text) = match data.strip_prefix(&JAVA_STREAM)?.split_first()? {
+        (0x74, rest) => {
+            rest.split_first_chunk().map(|(length, text)| (u64::from(u16::from_be_bytes(*length)), text))
+        }
+        (0x7c, rest) => rest.split_first_chunk().map(|(length, text)| (u64::from_be_bytes(*length), text)),
+        _ => None,
+    }?;
+    Some(&text[..text.len().min(usize::try_from(length).ok()?)])
+}
+
+/// The class of a serialized object or array.
+fn java_class(data: &[u8]) -> Option<&str> {
+    let ([0x73 | 0x75, 0x72, length @ ..], name) =
+        data.strip_prefix(&JAVA_STREAM)?.split_first_chunk::<4>()?
+    else {
+        return None;
+    };
+    let name = std::str::from_utf8(name.get(..usize::from(u16::from_be_bytes(*length)))?).ok()?;
+    (!name.contains(char::is_control)).then_some(name)
+}
+
+/// HBase puts the id of the writer before the message.
+fn hbase_message(data: &[u8]) -> Option<&[u8]> {
+    let message = match data.strip_prefix(&[0xff]) {
+        Some(rest) => {
+            let (length, rest) = rest.split_first_chunk::<4>()?;
+            rest.get(usize::try_from(u32::from_be_bytes(*length)).ok()?..)?
+        }
+        None => data,
+    };
+    message.strip_prefix(b"PBUF")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use flate2::Compression;
+    use flate2::write::ZlibEncoder;
+
+    use super::*;
+    use crate::format::DataFormat;
+
+    fn decode(data: &[u8]) -> (String, String) {
+        let data = ZnodeData { bytes: data.to_vec(), ..ZnodeData::default() }.decoded();
+        assert!(!data.truncated);
+        let format = data.formats()[0];
+        (data.layers.join(", "), data.render(format, usize::MAX))
+    }
+
+    fn assert_decodes(data: &[u8], layers: &str, text: &str) {
+        assert_eq!(decode(data), (layers.to_owned(), text.to_owned()));
+    }
+
+    const GZIP: &[u8] = b"\x1f\x8b\x08\x08\x00\x00\x00\x00\x02\xffconfig.json\x00\xabVJT\xb2R\x886\xd4Q0\x8a\xad\x05\x00\xd5iar\x0d\x00\x00\x00";
+
+    #[test]
+    fn compressed_data_is_decoded() {
+        assert_decodes(GZIP, "gzip", "{\n  \"a\": [\n    1,\n    2\n  ]\n}");
+        assert_decodes(b"x\x9c\xcbH\xcd\xc9\xc9\x07\x00\x06,\x02\x15", "zlib", "hello");
+        let both = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\xab\x98s\xda\xe3\xec\xc9\x93\xec\x0cl:L\xa2\x00D\xfe\x85\xaa\x0d\x00\x00\x00";
+        assert_decodes(both, "gzip, zlib", "hello");
+        // This has a valid header of zlib.
+        assert_decodes(b"x^2 + 1", "", "x^2 + 1");
+    }
+
+    #[test]
+    fn java_strings_and_classes_are_recognised() {
+        assert_decodes(b"\xac\xed\0\x05t\0\x08hello \xc3\xa9", "Java String", "hello é");
+        let date = b"\xac\xed\0\x05sr\0\x0ejava.util.Datehj\x81\x01KYt\x19\x03\0\0xpw\x08\0\0\0\0\0\0\0\0x";
+        assert_eq!(decode(date).0, "Java java.util.Date");
+    }
+
+    #[test]
+    fn hbase_message_follows_the_id_of_its_writer() {
+        for data in [b"PBUF\x08\x07".as_slice(), b"\xff\0\0\0\x0cmaster:16000PBUF\x08\x07"] {
+            assert_decodes(data, "HBase", "1: 7\n");
+        }
+    }
+
+    #[test]
+    fn decompression_is_limited() {
+        let mut zeros = ZlibEncoder::new(Vec::new(), Compression::fast());
+        zeros.write_all(&vec![0; 64_000_000]).expect("it is in memory");
+        let zeros = zeros.finish().expect("it is in memory");
+        let data = ZnodeData { bytes: zeros, ..ZnodeData::default() }.decoded();
+        assert_eq!((data.bytes.len(), data.truncated), (MAX_DECOMPRESSED_BYTES, true));
+    }
+
+    #[test]
+    fn beginning_of_truncated_data_is_decoded() {
+        let bytes = GZIP[..GZIP.len() - 12].to_vec();
+        let data = ZnodeData { bytes: bytes.clone(), truncated: true, ..ZnodeData::default() };
+        let data = data.decoded();
+        assert_eq!((data.formats()[0], data.truncated), (DataFormat::Json, true), "{data:?}");
+        let stored = ZnodeData { bytes, ..ZnodeData::default() };
+        assert_eq!(stored.clone().decoded(), stored, "incomplete data is shown as it is stored");
+    }
+
+    #[test]
+    fn damaged_data_is_harmless() {
+        for position in 0..GZIP.len() {
+            for byte in [0, 0x7f, 0xff] {
+                let mut bytes = GZIP.to_vec();
+                bytes[position] = byte;
+                for length in [position, GZIP.len()] {
+                    let bytes = bytes[..length].to_vec();
+                    let data = ZnodeData { bytes, truncated: true, ..ZnodeData::default() }.decoded();
+                    data.formats().into_iter().for_each(|format| drop(data.render(format, 100)));
+                }
+            }
+        }
+    }
+}

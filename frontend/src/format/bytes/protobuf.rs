@@ -1,0 +1,132 @@
+//! Protocol buffers without their schema: fields have a number, but no name, and bytes may be a text or a message.
+
+use std::fmt::Write as _;
+
+use crate::format::escape_invisible;
+
+const MAX_FIELD_NUMBER: u64 = (1 << 29) - 1;
+/// Deeper messages are shown as bytes.
+const MAX_DEPTH: usize = 16;
+
+enum Value<'a> {
+    Number(u64),
+    /// Of fixed length.
+    Bits(&'a [u8]),
+    Bytes(&'a [u8]),
+}
+
+/// Whether all bytes belong to fields.
+pub(super) fn is_message(data: &[u8]) -> bool {
+    let mut rest = data;
+    while !rest.is_empty() {
+        if read_field(&mut rest).is_none() {
+            return false;
+        }
+    }
+    !data.is_empty()
+}
+
+/// One field per line. Stops soon after `max` bytes.
+pub(super) fn fields(data: &[u8], max: usize) -> String {
+    let mut text = String::new();
+    write_fields(data, 0, max, &mut text);
+    text
+}
+
+fn write_fields(mut data: &[u8], depth: usize, max: usize, text: &mut String) {
+    while text.len() <= max
+        && let Some((number, value)) = read_field(&mut data)
+    {
+        text.extend(std::iter::repeat_n("  ", depth));
+        // Writing to a string cannot fail.
+        write!(text, "{number}: ").ok();
+        match value {
+            Value::Number(number) => write!(text, "{number}").ok(),
+            Value::Bits(bytes) => {
+                text.push_str("0x");
+                write_hex(bytes.iter().rev(), text)
+            }
+            Value::Bytes(bytes) => match std::str::from_utf8(bytes) {
+                Ok(string) if !string.contains(char::is_control) => {
+                    write!(text, "\"{}\"", escape_invisible(string)).ok()
+                }
+                _ if depth < MAX_DEPTH && is_message(bytes) => {
+                    text.push_str("{\n");
+                    write_fields(bytes, depth + 1, max, text);
+                    text.extend(std::iter::repeat_n("  ", depth));
+                    write!(text, "}}").ok()
+                }
+                _ => write_hex(bytes.iter().take(max), text),
+            },
+        };
+        text.push('\n');
+    }
+}
+
+fn write_hex<'a>(bytes: impl Iterator<Item = &'a u8>, text: &mut String) -> Option<()> {
+    for byte in bytes {
+        write!(text, "{byte:02x}").ok()?;
+    }
+    Some(())
+}
+
+/// Reads the number and the value of the next field. `None` at the end and if it is invalid.
+fn read_field<'a>(data: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
+    let tag = read_varint(data)?;
+    let value = match tag & 7 {
+        0 => Value::Number(read_varint(data)?),
+        1 => Value::Bits(data.split_off(..8)?),
+        2 => {
+            let length = usize::try_from(read_varint(data)?).ok()?;
+            Value::Bytes(data.split_off(..length)?)
+        }
+        5 => Value::Bits(data.split_off(..4)?),
+        _ => return None,
+    };
+    Some((tag >> 3, value)).filter(|(number, _)| (1..=MAX_FIELD_NUMBER).contains(number))
+}
+
+fn read_varint(data: &mut &[u8]) -> Option<u64> {
+    let mut number = 0_u64;
+    for shift in (0..64).step_by(7) {
+        let byte = *data.split_off_first()?;
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fields_have_numbers_and_nested_messages() {
+        // A server of HBase with host, port and start time, then a fixed number, an empty text and bytes.
+        let server = b"\x0a\x11\x0a\x05host1\x10\x94}\x18\xe0\xd4\x98\xac\xd31";
+        let data = [server.as_slice(), b"\x15\x01\0\0\0\x1a\0\x22\x02\xff\0"].concat();
+        assert!(is_message(&data));
+        let expected =
+            "1: {\n  1: \"host1\"\n  2: 16020\n  3: 1706000001632\n}\n2: 0x00000001\n3: \"\"\n4: ff00\n";
+        assert_eq!(fields(&data, usize::MAX), expected);
+    }
+
+    #[test]
+    fn other_data_is_no_message() {
+        for data in [b"".as_slice(), &[0; 8], b"\x08", b"\x0a\x05ab", b"Gr\xfc\xdfe", &[0xff; 12]] {
+            assert!(!is_message(data), "{data:?}");
+        }
+    }
+
+    #[test]
+    fn nested_messages_are_limited() {
+        let mut data = vec![0x08, 0x01];
+        for _ in 0..40 {
+            data = [&[0x0a, u8::try_from(data.len()).expect("short")], data.as_slice()].concat();
+        }
+        assert_eq!(fields(&data, usize::MAX).matches('{').count(), MAX_DEPTH);
+        assert!(fields(&[0x08, 0x01].repeat(100_000), 1_000).len() < 1_100);
+    }
+}

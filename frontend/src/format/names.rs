@@ -1,0 +1,165 @@
+//! Short names for paths, clients, recipes and browsers.
+
+use serde::Serialize;
+use zooscope_protocol::history::RecordedContender;
+use zooscope_protocol::{Member, RecipeNames, SessionId};
+
+use crate::format::escape_invisible;
+
+/// Two path segments of this length fit everywhere.
+const SHORT_PATH_LENGTH: usize = 24;
+/// Long enough for a sequence number or the last block of a UUID.
+const MAX_SUFFIX_LENGTH: usize = 12;
+
+/// Long paths and names are truncated in the middle, because their ends differ.
+///
+/// Returns the part that is truncated first, the last two segments, and the suffix that always stays.
+pub fn split_path(path: &str) -> (&str, &str, &str) {
+    let (head, tail) = path.split_at(path.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at));
+    let (tail, end) = if tail.chars().count() > SHORT_PATH_LENGTH { split_name(tail) } else { (tail, "") };
+    (head, tail, end)
+}
+
+/// Returns the part that may be truncated and the suffix that stays.
+pub fn split_name(name: &str) -> (&str, &str) {
+    let from = name.char_indices().rev().nth(MAX_SUFFIX_LENGTH - 1).map_or(0, |(at, _)| at);
+    let word = name
+        .char_indices()
+        .rev()
+        .take(MAX_SUFFIX_LENGTH)
+        .find(|(_, character)| !character.is_alphanumeric())
+        .map(|(at, character)| at + character.len_utf8())
+        .filter(|at| *at < name.len());
+    name.split_at(word.unwrap_or(from))
+}
+
+/// The name of a value in JSON, for style sheets and tests.
+pub fn json_name(value: &impl Serialize) -> String {
+    let name = serde_json::to_value(value).ok();
+    name.as_ref().and_then(|name| name.as_str()).unwrap_or_default().to_owned()
+}
+
+pub fn short_session(session: SessionId) -> String {
+    format!("0x…{}", &session.last8()[4..])
+}
+
+/// The name that a client has given itself.
+pub fn identity_name(identity: Option<&str>) -> Option<String> {
+    identity.filter(|identity| !identity.trim().is_empty()).map(escape_invisible)
+}
+
+/// The client's own name, its address, its session or its znode.
+pub fn member_name(member: &Member) -> String {
+    client_name(member.identity.as_deref(), member.client.as_ref(), member.session, &member.name)
+}
+
+pub fn contender_name(contender: &RecordedContender) -> String {
+    let identity = contender.identity.as_deref();
+    client_name(identity, contender.client.as_ref(), contender.session, &contender.name)
+}
+
+fn client_name(
+    identity: Option<&str>,
+    client: Option<&String>,
+    session: Option<SessionId>,
+    znode: &str,
+) -> String {
+    identity_name(identity)
+        .or_else(|| client.cloned())
+        .or_else(|| session.map(short_session))
+        .unwrap_or_else(|| znode.to_owned())
+}
+
+pub fn recipe_summary(recipe: &RecipeNames) -> String {
+    match recipe.0.as_slice() {
+        [] => String::new(),
+        [one] => one.clone(),
+        [first, rest @ ..] => format!("{first} +{}", rest.len()),
+    }
+}
+
+/// The first match wins, because other browsers mention `Chrome` and `Safari` too.
+const BROWSERS: [(&str, &str); 7] = [
+    ("Edg/", "Edge"),
+    ("OPR/", "Opera"),
+    ("Firefox/", "Firefox"),
+    ("HeadlessChrome/", "Headless Chrome"),
+    ("Chrome/", "Chrome"),
+    ("Version/", "Safari"),
+    ("curl/", "curl"),
+];
+const SYSTEMS: [(&str, &str); 7] = [
+    ("Android", "Android"),
+    ("iPhone", "iOS"),
+    ("iPad", "iOS"),
+    ("Windows", "Windows"),
+    ("CrOS", "ChromeOS"),
+    ("Mac OS X", "macOS"),
+    ("Linux", "Linux"),
+];
+
+/// `Chrome 156 on Linux`, or the unchanged user agent if the browser is unknown.
+pub fn browser_name(agent: &str) -> String {
+    let browser = BROWSERS.iter().find_map(|(token, name)| {
+        let version = agent.split_once(token)?.1;
+        let major: String = version.chars().take_while(char::is_ascii_digit).collect();
+        Some(format!("{name} {major}"))
+    });
+    let system = SYSTEMS.iter().find(|(token, _)| agent.contains(token)).map(|(_, name)| *name);
+    match (browser, system) {
+        (Some(browser), Some(system)) => format!("{} on {system}", browser.trim_end()),
+        (Some(browser), None) => browser.trim_end().to_owned(),
+        (None, _) => agent.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_keeps_its_number() {
+        for (name, head, end) in [
+            ("_c_9c440514-d9ad-lock-0000000041", "_c_9c440514-d9ad-lock-", "0000000041"),
+            ("af214da01b1a__lock__0000000007", "af214da01b1a__lock__", "0000000007"),
+            ("billing-worker-07", "billing-worker-", "07"),
+            ("short", "", "short"),
+            ("8655a3c35b1b49e3b27f40ec34836fcd", "8655a3c35b1b49e3b27f", "40ec34836fcd"),
+            ("ends-with-a-dash-", "ends-", "with-a-dash-"),
+            ("\u{90ae}\u{4ef6}-\u{9650}\u{5236}", "\u{90ae}\u{4ef6}-", "\u{9650}\u{5236}"),
+            ("", "", ""),
+        ] {
+            assert_eq!(split_name(name), (head, end));
+        }
+    }
+
+    #[test]
+    fn path_keeps_its_last_two_segments() {
+        assert_eq!(split_path("/app/locks/billing"), ("/app", "/locks/billing", ""));
+        assert_eq!(split_path("/jobs"), ("", "/jobs", ""));
+        assert_eq!(split_path("/"), ("", "/", ""));
+        assert_eq!(
+            split_path("/app/locks/billing/_c_9c440514-d9ad-lock-0000000041"),
+            ("/app/locks", "/billing/_c_9c440514-d9ad-lock-", "0000000041")
+        );
+    }
+
+    #[test]
+    fn user_agent_is_shortened() {
+        let chrome = "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/156.0.0.0 Safari/537.36";
+        let safari = "Mozilla/5.0 (iPhone; CPU iPhone OS 19_0 like Mac OS X) AppleWebKit/605.1 (KHTML, like Gecko) Version/19.0 Mobile/15E148 Safari/604.1";
+        for (agent, short) in [
+            (chrome, "Chrome 156 on Linux"),
+            (safari, "Safari 19 on iOS"),
+            (
+                "Mozilla/5.0 (Windows NT 10.0; rv:140.0) Gecko/20100101 Firefox/140.0",
+                "Firefox 140 on Windows",
+            ),
+            ("curl/8.5.0", "curl 8"),
+            ("a script of ours", "a script of ours"),
+            ("Chrome/", "Chrome"),
+        ] {
+            assert_eq!(browser_name(agent), short);
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Finds the UTC timestamps in messages of the server.
+
+use std::time::UNIX_EPOCH;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TextPart<'a> {
+    Text(&'a str),
+    /// Milliseconds since 1970.
+    Timestamp(i64),
+}
+
+const EXAMPLE: &str = "2026-01-31 12:00:00 UTC";
+const ZONE: &str = " UTC";
+
+pub fn split_timestamps(sentence: &str) -> Vec<TextPart<'_>> {
+    let mut parts = Vec::new();
+    let (mut rest, mut from) = (sentence, 0);
+    while let Some(index) = rest[from..].find(ZONE) {
+        let end = from + index + ZONE.len();
+        let start = end.checked_sub(EXAMPLE.len());
+        let timestamp =
+            start.and_then(|start| Some((start, parse_timestamp(rest.get(start..end - ZONE.len())?)?)));
+        match timestamp {
+            Some((start, millis)) => {
+                parts.extend([TextPart::Text(&rest[..start]), TextPart::Timestamp(millis)]);
+                (rest, from) = (&rest[end..], 0);
+            }
+            None => from = end,
+        }
+    }
+    parts.push(TextPart::Text(rest));
+    parts.retain(|part| *part != TextPart::Text(""));
+    parts
+}
+
+fn parse_timestamp(text: &str) -> Option<i64> {
+    let time = humantime::parse_rfc3339_weak(text).ok()?;
+    i64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn timestamps_are_found() {
+        let at = Timestamp(1_769_860_800_000);
+        let sentence = format!("ann holds this since {at:#}, and bob since {at:#}");
+        let (first, timestamp) = (TextPart::Text("ann holds this since "), TextPart::Timestamp(at.0));
+        assert_eq!(
+            split_timestamps(&sentence),
+            [first, timestamp, TextPart::Text(", and bob since "), timestamp]
+        );
+        assert_eq!(split_timestamps(&format!("{at:#}")), [timestamp]);
+    }
+
+    #[test]
+    fn invalid_timestamps_stay_text() {
+        for text in [
+            "",
+            "UTC",
+            " UTC",
+            "since 2026-13-31 12:00:00 UTC",
+            "since äöüäöüäöüäöü UTC",
+            "2026-01-31 UTC ä UTC",
+        ] {
+            let expected: Vec<_> =
+                Some(text).filter(|text| !text.is_empty()).map(TextPart::Text).into_iter().collect();
+            assert_eq!(split_timestamps(text), expected, "{text}");
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! Which rows of a list are shown, and in which order.
+
+mod event_filter;
+mod highlight;
+mod stable_order;
+mod tree_rows;
+mod viewport;
+
+pub use self::event_filter::*;
+pub use self::highlight::*;
+pub use self::stable_order::*;
+pub use self::tree_rows::*;
+pub use self::viewport::*;

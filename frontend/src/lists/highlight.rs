@@ -1,0 +1,41 @@
+//! Decides when a changed value is highlighted. Values that change constantly are not, because a flickering page is
+//! hard to read and slow to draw.
+
+/// A change is highlighted only if the value was unchanged for this long. Same as `--fade` in the style sheet.
+pub const MIN_QUIET_MS: i64 = 600;
+
+/// Counts the highlights of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Highlight {
+    pub count: u32,
+    changed_at: i64,
+}
+
+impl Highlight {
+    pub fn new(now: i64) -> Self {
+        Self { count: 0, changed_at: now }
+    }
+
+    #[must_use]
+    pub fn changed(self, now: i64) -> Self {
+        let was_quiet = !(0..MIN_QUIET_MS).contains(&(now - self.changed_at));
+        Self { count: self.count.wrapping_add(u32::from(was_quiet)), changed_at: now }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frequent_changes_highlight_once() {
+        let start = 1_700_000_000_000;
+        let first = Highlight::new(start - MIN_QUIET_MS).changed(start);
+        assert_eq!(first.count, 1);
+        assert_eq!(Highlight::new(start).changed(start + 1).count, 0);
+        let again =
+            (1..100).fold(first, |highlight, step| highlight.changed(start + step * (MIN_QUIET_MS - 1)));
+        assert_eq!(again.count, 1);
+        assert_eq!(again.changed(start + 100 * MIN_QUIET_MS).count, 2);
+    }
+}

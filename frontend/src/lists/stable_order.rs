@@ -1,0 +1,198 @@
+//! Keeps the order of list rows stable while they are read.
+//!
+//! Rows are not reordered while the pointer is over the list, otherwise at most once a second and a few rows per
+//! frame, because new rows are slow to draw.
+
+use std::collections::{HashMap, HashSet};
+use std::hash::Hash;
+use std::ops::Range;
+
+pub const REORDER_INTERVAL_MS: i64 = 1_000;
+
+/// Rows that may enter the visible part per frame.
+pub const MAX_ENTERING_ROWS: usize = 4;
+
+#[derive(Clone, Debug)]
+pub struct OrderInput<'a, K, S> {
+    pub keys: &'a [K],
+    /// Rows of another source are shown in their new order immediately.
+    pub source: S,
+    pub paused: bool,
+    /// The visible rows.
+    pub visible: Range<usize>,
+    pub now: i64,
+    /// Identifies the scheduled update. Updates in between bring no new rows.
+    pub tick: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StableOrder<K, S> {
+    pub keys: Vec<K>,
+    /// When to update again, in milliseconds; 0 means with the next frame.
+    pub next_update_ms: Option<i64>,
+    source: S,
+    /// The final order, if it is reached in several steps.
+    target: Option<Vec<K>>,
+    /// Time and tick of the last reordering.
+    last_change: (i64, u32),
+}
+
+impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
+    pub fn next(before: Option<&Self>, input: OrderInput<'_, K, S>) -> Self {
+        let before = before.filter(|before| before.source == input.source);
+        let OrderInput { keys: new_keys, source, paused, visible, now, tick } = input;
+        let finished =
+            |keys, last_change| Self { keys, next_update_ms: None, source, target: None, last_change };
+        let Some(before) = before else {
+            return finished(new_keys.to_vec(), (0, tick));
+        };
+        let keys = merge_order(&before.keys, new_keys);
+        if paused || keys == new_keys {
+            return finished(keys, before.last_change);
+        }
+        let target = before.target.as_ref().map(|target| merge_order(target, new_keys));
+        let (last_time, last_tick) = before.last_change;
+        let wait = match target {
+            // Content that arrives between two ticks brings no new rows.
+            Some(_) => (tick == last_tick).then_some(0),
+            // Don't wait if the clock was set back.
+            None => (0..REORDER_INTERVAL_MS)
+                .contains(&(now - last_time))
+                .then(|| last_time + REORDER_INTERVAL_MS - now),
+        };
+        if wait.is_some() {
+            return Self { next_update_ms: wait, target, ..finished(keys, before.last_change) };
+        }
+        let target = target.unwrap_or_else(|| new_keys.to_vec());
+        let keys = step_towards(&keys, &target, visible);
+        if keys == target {
+            // Newer changes wait for the next reordering.
+            let next_update = (keys != new_keys).then_some(REORDER_INTERVAL_MS);
+            return Self { next_update_ms: next_update, ..finished(keys, (now, tick)) };
+        }
+        Self { next_update_ms: Some(0), target: Some(target), ..finished(keys, (now, tick)) }
+    }
+}
+
+/// Existing rows keep their position; new rows are added at the end.
+pub fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
+    if old_keys == new_keys {
+        return new_keys.to_vec();
+    }
+    let new: HashSet<&K> = new_keys.iter().collect();
+    let old: HashSet<&K> = old_keys.iter().collect();
+    let remaining = old_keys.iter().filter(|key| new.contains(key));
+    let added = new_keys.iter().filter(|key| !old.contains(key));
+    remaining.chain(added).cloned().collect()
+}
+
+/// Returns the target order, but lets at most [`MAX_ENTERING_ROWS`] rows enter the visible part. The others swap
+/// places with rows that should leave it.
+fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<usize>) -> Vec<K> {
+    let length = shown.len().min(target.len());
+    let visible = visible.start.min(length)..visible.end.min(length);
+    let visible_now: HashSet<&K> = shown[visible.clone()].iter().collect();
+    let visible_after: HashSet<&K> = target[visible.clone()].iter().collect();
+    let enter = visible.clone().filter(|index| !visible_now.contains(&target[*index]));
+    let leave: HashMap<&K, usize> = target
+        .iter()
+        .enumerate()
+        .filter(|(_, key)| visible_now.contains(key) && !visible_after.contains(key))
+        .map(|(index, key)| (key, index))
+        .collect();
+    let remaining = shown[visible].iter().filter_map(|key| leave.get(key));
+    let mut next = target.to_vec();
+    for (enters, stays) in enter.skip(MAX_ENTERING_ROWS).zip(remaining) {
+        next.swap(enters, *stays);
+    }
+    next
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type Shown = StableOrder<u32, u8>;
+
+    fn input(keys: &[u32], now: i64) -> OrderInput<'_, u32, u8> {
+        OrderInput { keys, source: 0, paused: false, visible: 0..10, now, tick: 0 }
+    }
+
+    fn reversed(keys: &[u32]) -> Vec<u32> {
+        keys.iter().rev().copied().collect()
+    }
+
+    #[test]
+    fn new_source_resets_order() {
+        let first = Shown::next(None, input(&[2, 1], 5_000));
+        assert_eq!((first.keys.as_slice(), first.next_update_ms), (&[2, 1][..], None));
+        let other =
+            Shown::next(Some(&first), OrderInput { source: 1, paused: true, ..input(&[1, 2], 5_000) });
+        assert_eq!(other.keys, [1, 2]);
+    }
+
+    #[test]
+    fn reordering_is_rate_limited() {
+        let first = Shown::next(None, input(&[1, 2, 3], 5_000));
+        let second = Shown::next(Some(&first), input(&[3, 1, 2], 6_000));
+        assert_eq!((second.keys.as_slice(), second.next_update_ms), (&[3, 1, 2][..], None));
+        let third = Shown::next(Some(&second), input(&[4, 1, 2, 3], 6_400));
+        assert_eq!((third.keys.as_slice(), third.next_update_ms), (&[3, 1, 2, 4][..], Some(600)));
+        let fourth = Shown::next(Some(&third), input(&[4, 1, 2, 3], 7_000));
+        assert_eq!((fourth.keys.as_slice(), fourth.next_update_ms), (&[4, 1, 2, 3][..], None));
+    }
+
+    #[test]
+    fn paused_list_keeps_its_order() {
+        let first = Shown::next(None, input(&[1, 2, 3], 5_000));
+        let paused = Shown::next(Some(&first), OrderInput { paused: true, ..input(&[3, 2, 4, 1], 9_000) });
+        assert_eq!((paused.keys.as_slice(), paused.next_update_ms), (&[1, 2, 3, 4][..], None));
+        assert_eq!(Shown::next(Some(&paused), input(&[3, 2, 4, 1], 9_001)).keys, [3, 2, 4, 1]);
+        assert_eq!(merge_order(&["a", "b"], &["b"]), ["b"]);
+        assert_eq!(merge_order::<&str>(&[], &["b", "a"]), ["b", "a"]);
+    }
+
+    #[test]
+    fn rows_enter_in_small_steps() {
+        let new_keys: Vec<u32> = (0..50).collect();
+        let target = reversed(&new_keys);
+        let mut order = Shown::next(None, input(&new_keys, 0));
+        for tick in 1..10 {
+            let before: HashSet<u32> = order.keys[..10].iter().copied().collect();
+            order = Shown::next(Some(&order), OrderInput { tick, ..input(&target, 5_000) });
+            // Content that arrives before the next tick brings no more rows.
+            let again = Shown::next(Some(&order), OrderInput { tick, ..input(&target, 5_050) });
+            assert_eq!((&again.keys, again.next_update_ms), (&order.keys, order.next_update_ms.map(|_| 0)));
+            let entered = order.keys[..10].iter().filter(|key| !before.contains(key)).count();
+            assert!(entered <= MAX_ENTERING_ROWS, "{entered} rows entered at once");
+            let mut sorted = order.keys.clone();
+            sorted.sort_unstable();
+            assert_eq!(sorted, new_keys, "no row is lost, and none twice");
+            if order.next_update_ms.is_none() {
+                assert_eq!((order.keys.as_slice(), tick), (target.as_slice(), 3));
+                return;
+            }
+            assert_eq!(order.next_update_ms, Some(0));
+        }
+        panic!("it does not end: {:?}", order.keys);
+    }
+
+    #[test]
+    fn changes_during_reordering_keep_the_target() {
+        let new_keys: Vec<u32> = (0..50).collect();
+        let first = Shown::next(None, input(&new_keys, 0));
+        let mut order = Shown::next(Some(&first), input(&reversed(&new_keys), 5_000));
+        let later: Vec<u32> = (0..40).chain(60..70).collect();
+        let mut tick = 0;
+        while order.next_update_ms == Some(0) {
+            tick += 1;
+            order = Shown::next(Some(&order), OrderInput { tick, ..input(&later, 5_050) });
+        }
+        let target: Vec<u32> = (0..40).rev().chain(60..70).collect();
+        assert_eq!(
+            (order.keys.as_slice(), order.next_update_ms),
+            (target.as_slice(), Some(REORDER_INTERVAL_MS))
+        );
+        assert_eq!(Shown::next(Some(&order), input(&later, 6_050)).next_update_ms, Some(0));
+    }
+}

@@ -1,0 +1,277 @@
+//! The visible rows of the tree.
+//!
+//! A directory may have a million children, of which a few hundred are loaded. Rows are therefore stored as runs of
+//! neighbouring children without an open directory between them.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// The loaded part of an open directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Directory {
+    pub total: usize,
+    /// Index of the first loaded child.
+    pub start: usize,
+    pub names: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Row {
+    /// Empty for the root.
+    pub parent: String,
+    /// `None` until it is loaded.
+    pub name: Option<String>,
+    pub index: usize,
+    pub siblings: usize,
+    pub depth: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Run {
+    parent: String,
+    depth: usize,
+    from: usize,
+    length: usize,
+    siblings: usize,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TreeRows {
+    runs: Vec<Run>,
+    names: BTreeMap<String, Directory>,
+    length: usize,
+}
+
+pub fn join_path(parent: &str, name: &str) -> String {
+    match parent {
+        "" => "/".to_owned(),
+        "/" => format!("/{name}"),
+        _ => format!("{parent}/{name}"),
+    }
+}
+
+pub fn parent_path(path: &str) -> Option<&str> {
+    match path.rfind('/') {
+        _ if path == "/" => None,
+        Some(0) => Some("/"),
+        Some(at) => Some(&path[..at]),
+        None => None,
+    }
+}
+
+pub fn ancestors(path: &str) -> Vec<String> {
+    let mut ancestors: Vec<String> =
+        std::iter::successors(parent_path(path), |path| parent_path(path)).map(str::to_owned).collect();
+    ancestors.reverse();
+    ancestors
+}
+
+impl Row {
+    pub fn path(&self) -> Option<String> {
+        if self.parent.is_empty() {
+            return Some("/".to_owned());
+        }
+        self.name.as_ref().map(|name| join_path(&self.parent, name))
+    }
+
+    /// The path. Paths contain no `\0`, so the key of a row that is not loaded is never one.
+    pub fn key(&self) -> String {
+        self.path().unwrap_or_else(|| format!("{}\0{}", self.parent, self.index))
+    }
+}
+
+impl TreeRows {
+    pub fn new(open: BTreeMap<String, Directory>) -> Self {
+        let mut tree = Self { runs: Vec::new(), names: open, length: 0 };
+        tree.push("", 0, 0, 1, 1);
+        if tree.names.contains_key("/") {
+            tree.append_children("/", 1);
+        }
+        tree
+    }
+
+    fn push(&mut self, parent: &str, depth: usize, from: usize, length: usize, siblings: usize) {
+        if length > 0 {
+            self.runs.push(Run { parent: parent.to_owned(), depth, from, length, siblings });
+            self.length += length;
+        }
+    }
+
+    fn append_children(&mut self, path: &str, depth: usize) {
+        let Some(directory) = self.names.get(path) else { return };
+        let total = directory.total.max(directory.start + directory.names.len());
+        let mut open_children: Vec<(usize, String)> = Vec::new();
+        let prefix = if path == "/" { "/".to_owned() } else { format!("{path}/") };
+        for (child, _) in self.names.range(prefix.clone()..) {
+            let Some(name) = child.strip_prefix(&prefix) else { break };
+            if name.is_empty() || name.contains('/') {
+                continue;
+            }
+            // Open directories outside the loaded part have no position. They return when it is loaded.
+            if let Some(index) = directory.names.iter().position(|loaded| loaded == name) {
+                open_children.push((directory.start + index, child.clone()));
+            }
+        }
+        open_children.sort();
+        let mut from = 0;
+        for (index, child) in open_children {
+            self.push(path, depth, from, index + 1 - from, total);
+            self.append_children(&child, depth + 1);
+            from = index + 1;
+        }
+        self.push(path, depth, from, total - from, total);
+    }
+
+    pub fn len(&self) -> usize {
+        self.length
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.length == 0
+    }
+
+    pub fn rows(&self, range: Range<usize>) -> Vec<Row> {
+        let mut rows = Vec::with_capacity(range.len());
+        let mut at = 0;
+        for run in &self.runs {
+            let first = range.start.max(at);
+            let end = range.end.min(at + run.length);
+            for position in first..end.max(first) {
+                rows.push(self.row(run, run.from + position - at));
+            }
+            at += run.length;
+            if at >= range.end {
+                break;
+            }
+        }
+        rows
+    }
+
+    fn row(&self, run: &Run, index: usize) -> Row {
+        let loaded =
+            |directory: &Directory| directory.names.get(index.checked_sub(directory.start)?).cloned();
+        let name = self.names.get(&run.parent).and_then(loaded);
+        Row { parent: run.parent.clone(), name, index, siblings: run.siblings, depth: run.depth }
+    }
+
+    /// `None` if the path is in a closed directory or not loaded.
+    pub fn position(&self, path: &str) -> Option<usize> {
+        if path == "/" {
+            return Some(0);
+        }
+        let parent = parent_path(path)?;
+        let directory = self.names.get(parent)?;
+        let name = &path[parent.len() + usize::from(parent != "/")..];
+        let loaded = directory.names.iter().position(|loaded| loaded == name)?;
+        let index = directory.start + loaded;
+        let mut at = 0;
+        for run in &self.runs {
+            if run.parent == parent && (run.from..run.from + run.length).contains(&index) {
+                return Some(at + index - run.from);
+            }
+            at += run.length;
+        }
+        None
+    }
+
+    /// The range of children that is visible, by directory.
+    pub fn visible_children(&self, range: Range<usize>) -> BTreeMap<String, Range<usize>> {
+        let mut shown: BTreeMap<String, Range<usize>> = BTreeMap::new();
+        let mut at = 0;
+        for run in &self.runs {
+            let first = range.start.max(at);
+            let end = range.end.min(at + run.length);
+            if first < end && !run.parent.is_empty() {
+                let part = run.from + first - at..run.from + end - at;
+                let merged = shown.entry(run.parent.clone()).or_insert_with(|| part.clone());
+                *merged = merged.start.min(part.start)..merged.end.max(part.end);
+            }
+            at += run.length;
+        }
+        shown
+    }
+}
+
+/// Where the loaded part should start to include the visible rows; `None` if it does already.
+pub fn next_window_start(shown: &Range<usize>, start: usize, limit: usize, total: usize) -> Option<usize> {
+    if total <= limit && start == 0 {
+        return None;
+    }
+    let end = (start + limit).min(total);
+    if shown.start >= start && shown.end.min(total) <= end {
+        return None;
+    }
+    let middle = (shown.start + shown.end) / 2;
+    Some(middle.saturating_sub(limit / 2).min(total.saturating_sub(1)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn directory(total: usize, start: usize, names: &[&str]) -> Directory {
+        Directory { total, start, names: names.iter().map(|name| (*name).to_owned()).collect() }
+    }
+
+    fn tree() -> TreeRows {
+        TreeRows::new(BTreeMap::from([
+            ("/".to_owned(), directory(3, 0, &["app", "jobs", "zookeeper"])),
+            ("/app".to_owned(), directory(2, 0, &["locks", "locks2"])),
+            ("/app/locks".to_owned(), directory(1000, 500, &["x-500", "x-501"])),
+        ]))
+    }
+
+    fn paths(tree: &TreeRows, range: Range<usize>) -> Vec<Option<String>> {
+        tree.rows(range).iter().map(Row::path).collect()
+    }
+
+    #[test]
+    fn children_follow_their_directory() {
+        let tree = tree();
+        assert_eq!(tree.len(), 1 + 3 + 2 + 1000);
+        let first = paths(&tree, 0..4);
+        assert_eq!(first, [Some("/".into()), Some("/app".into()), Some("/app/locks".into()), None]);
+        let last: Vec<_> = paths(&tree, 1003..1006);
+        assert_eq!(last, [Some("/app/locks2".into()), Some("/jobs".into()), Some("/zookeeper".into())]);
+        assert_eq!(tree.rows(503..504)[0].path(), Some("/app/locks/x-500".to_owned()));
+        assert_eq!(tree.rows(503..504)[0].depth, 3);
+        assert_eq!(tree.rows(503..504)[0].siblings, 1000);
+    }
+
+    #[test]
+    fn path_maps_to_its_row() {
+        let tree = tree();
+        for (path, at) in
+            [("/", 0), ("/app", 1), ("/app/locks", 2), ("/app/locks/x-501", 504), ("/jobs", 1004)]
+        {
+            assert_eq!(tree.position(path), Some(at), "{path}");
+            assert_eq!(tree.rows(at..at + 1)[0].path().as_deref(), Some(path));
+        }
+        assert_eq!(tree.position("/app/locks/x-1"), None);
+        assert_eq!(tree.position("/nowhere/at/all"), None);
+    }
+
+    #[test]
+    fn range_maps_to_children() {
+        let shown = tree().visible_children(100..120);
+        assert_eq!(shown, BTreeMap::from([("/app/locks".to_owned(), 97..117)]));
+        let all = tree().visible_children(0..2000);
+        assert_eq!(all["/"], 0..3);
+        assert_eq!(all["/app/locks"], 0..1000);
+    }
+
+    #[test]
+    fn window_follows_visible_rows() {
+        assert_eq!(next_window_start(&(0..40), 0, 500, 300), None);
+        assert_eq!(next_window_start(&(0..40), 0, 500, 9_000), None);
+        assert_eq!(next_window_start(&(490..530), 0, 500, 9_000), Some(260));
+        assert_eq!(next_window_start(&(8_990..9_000), 8_700, 500, 9_000), None);
+    }
+
+    #[test]
+    fn ancestors_start_at_the_root() {
+        assert_eq!(ancestors("/a/b/c"), ["/", "/a", "/a/b"]);
+        assert!(ancestors("/").is_empty());
+        assert_eq!(ancestors("/a"), ["/"]);
+    }
+}

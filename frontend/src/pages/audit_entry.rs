@@ -1,0 +1,220 @@
+//! One action of the audit log.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::action::Restore;
+use zooscope_protocol::api::{AuditAction, AuditEntry, AuditSnapshot};
+use zooscope_protocol::{Action, Plan, ZnodePath};
+
+use crate::api::ApiError;
+use crate::components::{
+    CopyButton, dynamic, error_state, guarded_button, local_and_utc, path_links, plan_details, prose,
+    section, skeleton,
+};
+use crate::format::{ZnodeData, escape_invisible, format_size, format_timestamp};
+use crate::pages::audit::outcome_badge;
+use crate::pages::list::detail_head;
+use crate::pages::node::{access_list, data_view};
+use crate::router::{Page, Router};
+use crate::state::{ClusterState, Permissions, Reviews, utc_offset_minutes};
+use crate::{api, text};
+
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(crate) fn audit_entry_page(id: String) -> AnyView {
+    let action = RwSignal::new(None::<Result<AuditAction, ApiError>>);
+    let wanted = StoredValue::new(id.clone());
+    let load = move || {
+        spawn_local(async move {
+            let Some(id) = wanted.try_get_value() else { return };
+            let response = api::audit_action(&id).await;
+            let _ = action.try_set(Some(response));
+        });
+    };
+    load();
+    let refresh = move || {
+        let is_over = |action: &AuditAction| {
+            action
+                .lines
+                .iter()
+                .any(|line| line.outcome.as_deref().is_some_and(|outcome| outcome != "unknown"))
+        };
+        if !action.with_untracked(|action| matches!(action, Some(Ok(action)) if is_over(action))) {
+            load();
+        }
+    };
+    if let Ok(timer) = set_interval_with_handle(refresh, REFRESH_INTERVAL) {
+        on_cleanup(move || timer.clear());
+    }
+    let title = move || {
+        action.with(|action| match action {
+            Some(Ok(action)) => action.lines.last().map(|line| escape_invisible(&text::entry_title(line))),
+            _ => None,
+        })
+    };
+    // Redraw only if something has changed.
+    let current = Memo::new(move |_| action.get());
+    let body = move || match current.get() {
+        None => skeleton(8),
+        Some(Err(error)) => error_state("Audit entry not found", error.message()),
+        Some(Ok(action)) => entry_body(&action).into_any(),
+    };
+    let (value, label) = (id.clone(), id.clone());
+    view! {
+        <section class="page scrolls" aria-label=label data-testid="entry-page" data-id=id>
+            {detail_head(
+                view! { <h1 class="path-title">{title}</h1> },
+                (),
+                view! { <span class="mono">{value.clone()} <CopyButton value=value what="entry ID"/></span> },
+            )}
+            <div class="body entry-body">{dynamic(body)}</div>
+        </section>
+    }
+    .into_any()
+}
+
+fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
+    let plan = action.lines.iter().find_map(|line| line.plan.clone());
+    let plan = plan.map(|plan| {
+        let shown = match serde_json::from_value::<Plan>(plan.clone()) {
+            Ok(plan) => plan_details(&plan).into_any(),
+            // Written by another version.
+            Err(_) => {
+                let json = serde_json::to_string_pretty(&plan).unwrap_or_default();
+                view! { <pre class="data" tabindex="0">{json}</pre> }.into_any()
+            }
+        };
+        section("Plan", (), shown)
+    });
+    let snapshots = (!action.snapshots.is_empty()).then(|| {
+        let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
+        section("Before the action", restore_button(action), snapshots)
+    });
+    let hint = view! { <span class="quiet">"Each hash covers the record and the previous hash."</span> };
+    let records = view! { <ol class="audit-lines">{action.lines.iter().map(log_line).collect_view()}</ol> };
+    view! {
+        {action.lines.last().map(facts)}
+        {snapshots}
+        {plan}
+        {section("Log records", hint, records)}
+    }
+}
+
+/// Restores deleted znodes. Ephemeral znodes cannot be restored.
+fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
+    let entry = action.lines.iter().find(|line| line.outcome.as_deref() == Some("done"))?;
+    let snapshot = action.snapshots.iter().find(|snapshot| snapshot.stat.owner().is_none())?;
+    let (reviews, router) = (expect_context::<Reviews>(), expect_context::<Router>());
+    let (cluster, permissions) = (expect_context::<ClusterState>(), expect_context::<Permissions>());
+    let (cluster_name, path) = (entry.cluster.clone(), snapshot.path.clone());
+    let (subject, audit_id) = (path.parent().unwrap_or_else(ZnodePath::root), entry.audit_id.clone());
+    let entry_cluster = cluster_name.clone();
+    let disabled_reason = move || {
+        let current_cluster = router.cluster();
+        if current_cluster != entry_cluster {
+            return Some(format!(
+                "This action belongs to the cluster {entry_cluster}. Open that cluster to restore it."
+            ));
+        }
+        cluster
+            .disabled_reason
+            .get()
+            .or_else(|| permissions.disabled_reason(&current_cluster, path.as_str(), "restore"))
+    };
+    let press = move || {
+        let action = Action::Restore(Restore { audit_id: audit_id.clone() });
+        reviews.open_review(&cluster_name, &subject, action, None);
+    };
+    let button = guarded_button("restore-button", "Restore…", disabled_reason, press);
+    Some(view! { <span title="Create the deleted znodes again, with the same data and ACL">{button}</span> })
+}
+
+fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let row = |name: &'static str, value: Option<String>| {
+        value.filter(|value| !value.is_empty()).map(|value| {
+            view! { <dt>{name}</dt><dd class="mono">{escape_invisible(&value)}</dd> }
+        })
+    };
+    let user_name = entry.who.clone();
+    let filter_link = move || router.link(Page::Audit(None)).with("who", &user_name).href();
+    let cluster = if entry.cluster == "*" { "all clusters".to_owned() } else { entry.cluster.clone() };
+    let identity = entry.identity.map(|identity| {
+        let session = identity.session.map(|session| format!(" · session {session}")).unwrap_or_default();
+        let text = format!("czxid {} · version {}{session}", identity.czxid, identity.version);
+        view! { <dt>"Znode"</dt><dd class="mono">{text}</dd> }
+    });
+    let detail = entry
+        .detail
+        .clone()
+        .map(|detail| view! { <dd class="prose">{prose(&escape_invisible(&detail))}</dd> });
+    let reason = entry.reason.clone().map(|reason| {
+        view! { <dt>"Reason"</dt><dd class="prose" data-testid="entry-reason">{escape_invisible(&reason)}</dd> }
+    });
+    view! {
+        <dl class="facts entry-facts">
+            <dt>"Result"</dt>
+            <dd>{outcome_badge(entry)}</dd>
+            {detail}
+            <dt>"Time"</dt>
+            <dd>{local_and_utc(entry.at)}</dd>
+            <dt>"User"</dt>
+            <dd><a class="link" href=filter_link>{escape_invisible(&entry.who)}</a></dd>
+            {row("Role", entry.role.map(|role| role.to_string()))}
+            {row("Address", entry.address.map(|ip| ip.to_string()))}
+            {row("Account", Some(entry.subject.clone()))}
+            {reason}
+            {row("Ticket", entry.ticket.clone())}
+            <dt>"Cluster"</dt>
+            <dd>{cluster}</dd>
+            {entry.path.as_deref().map(|path| view! { <dt>"Path"</dt><dd>{path_links(path)}</dd> })}
+            {identity}
+            {entry.created.as_deref().map(|path| view! { <dt>"New znode"</dt><dd>{path_links(path)}</dd> })}
+        </dl>
+    }
+}
+
+fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
+    let data =
+        ZnodeData { bytes: snapshot.data.0.clone(), truncated: snapshot.truncated, ..ZnodeData::default() };
+    let stat = &snapshot.stat;
+    let stat = format!(
+        "czxid {} · mzxid {} · version {} · {}",
+        stat.czxid,
+        stat.mzxid,
+        stat.version,
+        format_size(u64::try_from(stat.data_length).unwrap_or_default())
+    );
+    // Actions that only replace the ACL store no data.
+    let has_data = snapshot.truncated || !data.bytes.is_empty();
+    let shown = if snapshot.masked && has_data {
+        view! { <p class="footnote">{text::DATA_MASKED}</p> }.into_any()
+    } else {
+        let cut = snapshot.truncated.then(|| view! { <p class="footnote">"All data is stored."</p> });
+        view! { {has_data.then(|| data_view(Signal::derive(move || data.clone()), None))} {cut} }.into_any()
+    };
+    view! {
+        <div class="image" data-testid="entry-image" data-path=snapshot.path.to_string()>
+            <p>{path_links(snapshot.path.as_str())}</p>
+            <p class="soft mono">{stat}</p>
+            {shown}
+            {access_list(&snapshot.acl)}
+        </div>
+    }
+}
+
+fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
+    let outcome = entry.outcome.is_some().then(|| outcome_badge(entry));
+    let hash = entry.hash.clone();
+    view! {
+        <li>
+            <span class="num quiet">{entry.seq.to_string()}</span>
+            <time class="mono" title=local_and_utc(entry.at)>{format_timestamp(entry.at.0, utc_offset_minutes(entry.at))}</time>
+            <span class="grow">{text::audit_phase(entry.phase)} " " {outcome}</span>
+            <span class="hash mono quiet" title=hash.clone()>{hash.clone()}</span>
+            <CopyButton value=hash what="hash"/>
+        </li>
+    }
+}

@@ -1,0 +1,364 @@
+//! The contention map of the overview: when clients were blocked, and the state of each lock now.
+
+use leptos::html::Div;
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::history::{ContentionBy, ContentionRow};
+use zooscope_protocol::view::{Deadlock, Overview as Summary};
+use zooscope_protocol::{Lock, Timestamp};
+
+use crate::components::{
+    dynamic, elapsed_with_level, keyed_rows, latest, level_mark, option_control, path_text, pointer_position,
+    time_axis, time_chart, worst_level,
+};
+use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number};
+use crate::pages::locks::holder_names;
+use crate::pages::{HELD_LONG, WAITING_LONG, lock_duration_level};
+use crate::router::{Page, Route, Router, SPAN};
+use crate::state::{CHART_SPANS, CONTENTION_ROWS, History, utc_offset_minutes};
+use crate::timeline::{
+    CHART_WIDTH, LEVEL_CLASSES, TimeRange, busiest_moment, frame, gap_sides, heat_shapes, level_bounds,
+};
+use crate::{api, text};
+
+const MAX_ROWS: usize = 10;
+const AXIS_LABELS: i64 = 9;
+/// The moment of a cell is found among so many contenders.
+const MAX_CONTENDERS: usize = 1_000;
+/// The server adds waits to the column in which it saves them.
+const SAVE_INTERVAL_MS: i64 = 10_000;
+
+/// A row and a column of the map.
+#[derive(Clone, Debug, PartialEq)]
+struct Cell {
+    name: String,
+    column: usize,
+}
+
+#[derive(Clone, Copy)]
+struct ContentionMap {
+    history: History,
+    router: Router,
+    /// The cell under the pointer or the focus. It is described below the map.
+    cell: RwSignal<Option<Cell>>,
+}
+
+impl ContentionMap {
+    fn select(self, name: &str, column: usize) {
+        let cell = Some(Cell { name: name.to_owned(), column });
+        self.cell.maybe_update(|current| std::mem::replace(current, cell.clone()) != cell);
+    }
+
+    fn column_count(self) -> usize {
+        self.history.map.with_untracked(|map| map.as_ref().map_or(0, |map| map.total.len()))
+    }
+
+    /// Opens the moment of the selected cell in which the most clients waited.
+    fn open(self) {
+        let Some(cell) = self.cell.get_untracked() else { return };
+        let Some(range) = untrack(|| self.history.column(cell.column)) else { return };
+        let is_lock = self.history.by.get_untracked() == ContentionBy::Lock;
+        let cluster = untrack(|| self.router.cluster());
+        spawn_local(async move {
+            let waits = TimeRange { from: Timestamp(range.from.0 - SAVE_INTERVAL_MS), ..range };
+            let timeline = match is_lock {
+                true => api::lock_timeline(&cluster, &cell.name, waits, MAX_CONTENDERS).await.ok(),
+                false => None,
+            };
+            let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));
+            self.history.open(busiest.unwrap_or_else(|| range.time_at(CHART_WIDTH / 2.0)));
+        });
+    }
+}
+
+pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
+    let (router, history) = (expect_context::<Router>(), expect_context::<History>());
+    let map = ContentionMap { history, router, cell: RwSignal::new(None) };
+    let rows = Memo::new(move |_| row_names(summary, history));
+    let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
+    let class = move || if is_empty.get() { "summary o-locks none" } else { "summary o-locks" };
+    // While the page shows the past, the time bar has this control.
+    let is_live = Memo::new(move |_| !router.is_rewound());
+    let spans = move || is_live.get().then(|| untrack(|| option_control("Time axis", SPAN, &CHART_SPANS)));
+    let empty_text = move || {
+        let is_lock = history.by.get() == ContentionBy::Lock;
+        let text = if is_lock { "No lock is held." } else { "No client was blocked." };
+        is_empty.get().then(|| view! { <p class="quiet footnote">{text}</p> })
+    };
+    let error = move || {
+        history.error.get().map(|error| {
+            view! { <p class="quiet footnote" data-testid="history-error">"The history is not available. " {error}</p> }
+        })
+    };
+    view! {
+        <section class="section contention" aria-label="Contention" data-testid="contention">
+            <header class="section-head bare">
+                <h2>"Contention"</h2>
+                {dynamic(move || legend(history))}
+                <span class="spacer"></span>
+                {option_control("Rows", "by", &CONTENTION_ROWS)}
+                {dynamic(spans)}
+                <a class="link" href=move || router.href(Page::Locks)>"All locks"</a>
+            </header>
+            <table class=class aria-label="Contention">
+                <thead>{dynamic(move || table_head(history))}</thead>
+                <tbody>{keyed_rows(move || rows.get(), move |(by, name), _| row(map, summary, by, name))}</tbody>
+            </table>
+            {dynamic(empty_text)}
+            {dynamic(move || cell_note(map))}
+            {dynamic(error)}
+        </section>
+    }
+    .into_any()
+}
+
+/// Locks that are important now come first, then those that were contended.
+fn row_names(summary: Memo<Option<Summary>>, history: History) -> Vec<(ContentionBy, String)> {
+    let by = history.by.get();
+    let mut names: Vec<String> = match summary.read().as_ref() {
+        Some(summary) if by == ContentionBy::Lock => {
+            summary.top_locks.iter().map(|lock| lock.path.to_string()).collect()
+        }
+        _ => Vec::new(),
+    };
+    history.map.with(|map| {
+        for row in map.iter().flat_map(|map| &map.rows).filter(|row| row.blocked_ms > 0) {
+            if names.len() < MAX_ROWS && !names.contains(&row.name) {
+                names.push(row.name.clone());
+            }
+        }
+    });
+    names.into_iter().map(|name| (by, name)).collect()
+}
+
+fn legend(history: History) -> Option<AnyView> {
+    let column_ms = history.map.with(|map| map.as_ref().map(|map| map.column_ms))?;
+    let bounds = level_bounds(column_ms).map(|bound| format!("< {}", text::round_duration(bound)));
+    let labels = bounds.into_iter().chain(["more".to_owned()]);
+    let entry = |(class, label): (&'static str, String)| {
+        view! { <span><span class=format!("swatch {class}") aria-hidden="true"></span> {label}</span> }
+    };
+    let entries = LEVEL_CLASSES.into_iter().zip(labels).map(entry).collect_view();
+    let title = format!("Time that clients were blocked, per {}", text::round_duration(column_ms));
+    Some(view! { <p class="legend quiet"><span>{title}</span> {entries}</p> }.into_any())
+}
+
+fn table_head(history: History) -> AnyView {
+    const NOW: [(&str, &str); 4] = [
+        ("o-who", "Held by"),
+        ("o-time right", "Held for"),
+        ("o-count right", "Waiting"),
+        ("o-time right", "Longest wait"),
+    ];
+    let (name, is_lock) = match history.by.get() {
+        ContentionBy::Lock => ("Lock", true),
+        ContentionBy::Client => ("Client", false),
+        ContentionBy::Session => ("Session", false),
+    };
+    let title =
+        |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
+    view! {
+        <tr>
+            <th scope="col" class="o-path">{name}</th>
+            <th scope="col" class="o-map">
+                <span class="hidden-label">"Blocked time"</span> {time_axis(move || history.axis(), AXIS_LABELS)}
+            </th>
+            <th scope="col" class="o-blocked right">"Blocked"</th>
+            {is_lock.then(|| NOW.map(title).into_iter().collect_view())}
+        </tr>
+    }
+    .into_any()
+}
+
+fn row(map: ContentionMap, summary: Memo<Option<Summary>>, by: ContentionBy, name: String) -> AnyView {
+    let history = map.history;
+    let row_name = name.clone();
+    let recorded = Memo::new(move |_| history.row(&row_name));
+    let blocked = move || {
+        let is_complete = history.map.with(|map| map.as_ref().is_some_and(|map| map.left_out == 0));
+        match recorded.read().as_ref() {
+            Some(row) => format_duration_seconds(row.blocked_ms),
+            None if is_complete => format_duration_seconds(0),
+            None => UNKNOWN.to_owned(),
+        }
+    };
+    let target = name.clone();
+    let href = move || row_route(map.router, by, &target).href();
+    let (mark, state) = match by {
+        ContentionBy::Lock => {
+            let (mark, state) = lock_state(summary, name.clone());
+            (Some(mark), Some(state))
+        }
+        _ => (None, None),
+    };
+    let chart = row_chart(map, name.clone(), recorded);
+    view! {
+        <tr data-testid="contention-row" data-path=name.clone()>
+            <td class="o-path mono">
+                <span class="o-mark">{mark}</span>
+                <a class="row-link" href=href>{path_text(&name)}</a>
+            </td>
+            <td class="o-map">{chart}</td>
+            <td class="o-blocked right num" data-label="Blocked">{blocked}</td>
+            {state}
+        </tr>
+    }
+    .into_any()
+}
+
+fn row_route(router: Router, by: ContentionBy, name: &str) -> Route {
+    match by {
+        ContentionBy::Lock => router.link(Page::Lock(name.to_owned())),
+        ContentionBy::Client => router.link(Page::Sessions).with("q", name),
+        ContentionBy::Session => router.link(Page::Session(name.to_owned())),
+    }
+}
+
+/// The worst problem of a lock, and its cells.
+fn lock_state(summary: Memo<Option<Summary>>, path: String) -> (AnyView, AnyView) {
+    let own_path = path.clone();
+    let lock = latest(move || {
+        let summary = summary.read();
+        summary.as_ref()?.top_locks.iter().find(|lock| lock.path.as_str() == own_path).cloned()
+    });
+    let level = move || {
+        let holds = |deadlock: &Deadlock| deadlock.members.iter().any(|member| member.holds.as_str() == path);
+        if summary.read().as_ref().is_some_and(|summary| summary.deadlocks.iter().any(holds)) {
+            return Level::Critical;
+        }
+        lock.read().as_ref().map_or(Level::Ok, |lock| worst_level(&lock.findings))
+    };
+    let is_idle = Memo::new(move |_| lock.read().as_ref().is_none_or(|lock| lock.blocked == 0));
+    // A lock without contenders may not exist any more.
+    let text = move |text: fn(&Lock) -> String| {
+        move || lock.read().as_ref().map_or_else(|| UNKNOWN.to_owned(), text)
+    };
+    let cells = view! {
+        <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>
+        <td class="right" data-label="Held for">
+            {elapsed_with_level(move || lock.read().as_ref()?.held_since, move || lock_duration_level(lock, HELD_LONG))}
+        </td>
+        <td class="right num" class:idle=is_idle data-label="Waiting">{text(|lock| format_number(u64::from(lock.blocked)))}</td>
+        <td class="right" class:idle=is_idle data-label="Longest wait">
+            {elapsed_with_level(move || lock.read().as_ref()?.waiting_since, move || lock_duration_level(lock, WAITING_LONG))}
+        </td>
+    };
+    (dynamic(move || level_mark(level())).into_any(), cells.into_any())
+}
+
+/// A slider whose positions are the columns of the map.
+fn row_chart(map: ContentionMap, name: String, recorded: Memo<Option<ContentionRow>>) -> AnyView {
+    let history = map.history;
+    let element = NodeRef::<Div>::new();
+    let label = format!("Blocked time of {name}");
+    let name = StoredValue::new(name);
+    let column = Memo::new(move |_| {
+        let is_here = |cell: &&Cell| cell.name == *name.read_value();
+        map.cell.with(|cell| cell.as_ref().filter(is_here).map(|cell| cell.column))
+    });
+    let shapes = move || {
+        let column_ms = history.map.with(|map| map.as_ref().map_or(1, |map| map.column_ms));
+        recorded.with(|row| row.as_ref().map(|row| heat_shapes(&row.columns, column_ms)).unwrap_or_default())
+    };
+    let marks = move || {
+        let axis = history.axis();
+        let cell = column.get().and_then(|column| history.column(column));
+        let cell = cell.map(|cell| ("cell", frame((axis.position(cell.from), axis.position(cell.to)))));
+        let moment = history.moment().map(|moment| axis.position(moment));
+        let moment = moment.map(|position| ("cursor", frame((position, position))));
+        cell.into_iter().chain(moment).collect::<Vec<_>>()
+    };
+    let gaps = move || gap_sides(history.axis(), &history.gaps());
+    let select_under = move |event: &web_sys::MouseEvent| {
+        let count = map.column_count();
+        if let Some(position) = pointer_position(element, event).filter(|_| count > 0) {
+            let column = (position / CHART_WIDTH * count as f64) as usize;
+            map.select(&name.read_value(), column.min(count - 1));
+        }
+    };
+    let handle_key = move |event: web_sys::KeyboardEvent| {
+        let last = map.column_count().saturating_sub(1);
+        let current = column.get_untracked().unwrap_or(last);
+        let select = |column: usize| map.select(&name.read_value(), column.min(last));
+        match event.key().as_str() {
+            "ArrowLeft" => select(current.saturating_sub(1)),
+            "ArrowRight" => select(current + 1),
+            "Home" => select(0),
+            "End" => select(last),
+            "ArrowUp" => focus_row(element, false),
+            "ArrowDown" => focus_row(element, true),
+            "Enter" => map.open(),
+            _ => return,
+        }
+        event.prevent_default();
+        event.stop_propagation();
+    };
+    let focus = move |_| {
+        let column = map.cell.with_untracked(|cell| cell.as_ref().map(|cell| cell.column));
+        map.select(&name.read_value(), column.unwrap_or_else(|| map.column_count().saturating_sub(1)));
+    };
+    let value_text = move || {
+        column.get().and_then(|column| Some(cell_text(history, recorded.read().as_ref(), column)?.join(": ")))
+    };
+    view! {
+        <div
+            class="row-chart"
+            node_ref=element
+            role="slider"
+            tabindex="0"
+            aria-label=label
+            aria-description=text::MAP_KEYS
+            aria-valuemin="0"
+            aria-valuemax=move || history.map.with(|map| map.as_ref().map_or(0, |map| map.total.len().saturating_sub(1))).to_string()
+            aria-valuenow=move || column.get().unwrap_or(0).to_string()
+            aria-valuetext=value_text
+            data-testid="map-row"
+            on:pointermove=move |event| select_under(&event)
+            on:click=move |event| {
+                select_under(&event);
+                map.open();
+            }
+            on:keydown=handle_key
+            on:focus=focus
+        >
+            {time_chart(gaps, shapes, marks)}
+        </div>
+    }
+    .into_any()
+}
+
+/// The same column of the next or previous row.
+fn focus_row(element: NodeRef<Div>, forward: bool) {
+    let row = element.get_untracked().and_then(|element| element.closest("tr").ok().flatten());
+    let next =
+        row.and_then(|row| if forward { row.next_element_sibling() } else { row.previous_element_sibling() });
+    let chart = next.and_then(|row| row.query_selector(".row-chart").ok().flatten());
+    if let Some(chart) = chart.and_then(|chart| chart.dyn_into::<web_sys::HtmlElement>().ok()) {
+        let _ = chart.focus();
+    }
+}
+
+/// The time of a column, and what happened in it.
+fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Option<[String; 2]> {
+    let range = history.column(column)?;
+    let blocked = row.and_then(|row| row.columns.get(column).copied()).unwrap_or(0);
+    let time = text::time_range(range, utc_offset_minutes(range.from));
+    let is_gap = blocked == 0 && history.gap_at(range.from).is_some();
+    Some([time, if is_gap { "No data.".to_owned() } else { text::blocked_time(blocked) }])
+}
+
+fn cell_note(map: ContentionMap) -> Option<AnyView> {
+    let cell = map.cell.get()?;
+    let [time, blocked] = cell_text(map.history, map.history.row(&cell.name).as_ref(), cell.column)?;
+    let note = view! {
+        <p class="cell-note" data-testid="cell-note">
+            <span class="strong num">{time}</span>
+            <span class="mono cut">{cell.name}</span>
+            <span class="grow">{blocked}</span>
+            <button type="button" class="link" on:click=move |_| map.open()>"Open this time"</button>
+            <kbd>"Enter"</kbd>
+        </p>
+    };
+    Some(note.into_any())
+}

@@ -1,0 +1,566 @@
+//! Who held and awaited a lock over time, as a chart and as a table.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use leptos::html::Div;
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
+
+use crate::components::{
+    Icon, ListHandle, ListKind, bar_names, dynamic, empty_state, error_state, icon, latest, name_text,
+    option_control, pointer_position, rows_box, short_time, skeleton, slice_rows, text_of, time_axis,
+    time_chart, track_drag, virtual_rows,
+};
+use crate::format::{UNKNOWN, contender_name, format_duration, format_latency};
+use crate::pages::list::{Column, Row, cells, column_titles};
+use crate::router::{Router, UrlOption};
+use crate::state::{Clock, History, Stream, utc_offset_minutes};
+use crate::timeline::{
+    DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, frame, gap_sides, hold_names, holds, lanes,
+    lock_at, worst_hold,
+};
+use crate::{api, text};
+
+const MAX_CONTENDERS: usize = 1_000;
+const ZOOM_FACTOR: f64 = 1.5;
+/// How far the buttons move the chart, as a share of its width.
+const PAN_SHARE: f64 = 0.5;
+/// How far the arrow keys move the selected time.
+const KEY_SHARE: f64 = 0.01;
+const AXIS_LABELS: i64 = 7;
+/// Waits for the end of a movement.
+const LOAD_DELAY: Duration = Duration::from_millis(150);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Whether the contenders are in a table.
+static FORMS: [UrlOption<bool>; 2] = [(false, "", "Chart"), (true, "table", "Table")];
+
+const COLUMNS: &[Column<Row<RecordedContender>>] = &[
+    Column::new("c-who fill", "Client", |contender| text_of(contender, contender_name).into_any()),
+    Column::new("c-when num", "Queued", |contender| {
+        text_of(contender, |contender| short_time(contender.joined)).into_any()
+    }),
+    Column::new("c-waited right num", "Waited", |contender: Row<RecordedContender>| {
+        text_of(contender, waited).into_any()
+    })
+    .narrow("waited ", ""),
+    Column::new("c-held right num", "Held", |contender: Row<RecordedContender>| {
+        text_of(contender, held).into_any()
+    })
+    .narrow("held ", ""),
+    Column::new("c-end fill soft", "End", |contender| {
+        let end = |contender: &RecordedContender| match (contender.end, contender.ended) {
+            (Some(end), _) => text::contender_end(end).to_owned(),
+            (None, Some(_)) => "unknown".to_owned(),
+            (None, None) => UNKNOWN.to_owned(),
+        };
+        text_of(contender, end).into_any()
+    }),
+];
+
+fn waited(contender: &RecordedContender) -> String {
+    match contender.acquired.or(contender.ended) {
+        Some(end) => format_latency(contender.joined.millis_until(end)),
+        None => "waits".to_owned(),
+    }
+}
+
+fn held(contender: &RecordedContender) -> String {
+    match (contender.acquired, contender.ended) {
+        (Some(acquired), Some(ended)) => {
+            let least = if contender.observed { "" } else { "≥ " };
+            format!("{least}{}", format_latency(acquired.millis_until(ended)))
+        }
+        (Some(_), None) => "holds".to_owned(),
+        (None, _) => UNKNOWN.to_owned(),
+    }
+}
+
+#[derive(Clone)]
+struct Loaded {
+    timeline: Arc<LockTimeline>,
+    /// Contenders that still exist end here.
+    at: Timestamp,
+}
+
+#[derive(Clone, PartialEq)]
+enum Content {
+    Loading,
+    Failed(String),
+    Chart,
+    Table,
+    EmptyTable,
+}
+
+#[derive(Clone, Copy)]
+struct TimelineState {
+    clock: Clock,
+    history: History,
+    range: RwSignal<TimeRange>,
+    /// The selected time. `None` for the newest.
+    cursor: RwSignal<Option<Timestamp>>,
+    loaded: RwSignal<Option<Loaded>>,
+    error: RwSignal<Option<String>>,
+    running_requests: StoredValue<usize>,
+    chart: NodeRef<Div>,
+    dragged: StoredValue<bool>,
+}
+
+impl TimelineState {
+    fn new(clock: Clock, history: History) -> Self {
+        let now = untrack(|| clock.present());
+        Self {
+            clock,
+            history,
+            range: RwSignal::new(TimeRange::ending_at(now, HOUR_MS / 4)),
+            cursor: RwSignal::new(None),
+            loaded: RwSignal::new(None),
+            error: RwSignal::new(None),
+            running_requests: StoredValue::new(0),
+            chart: NodeRef::new(),
+            dragged: StoredValue::new(false),
+        }
+    }
+
+    fn load(self, cluster: String, path: String, range: TimeRange) {
+        self.running_requests.update_value(|running| *running += 1);
+        spawn_local(async move {
+            let response = api::lock_timeline(&cluster, &path, range, MAX_CONTENDERS).await;
+            let _ = self.running_requests.try_update_value(|running| *running -= 1);
+            if self.range.try_get_untracked() != Some(range) {
+                return;
+            }
+            match response {
+                Ok(timeline) => {
+                    let at = untrack(|| self.clock.present());
+                    self.error.set(None);
+                    self.loaded.set(Some(Loaded { timeline: Arc::new(timeline), at }));
+                }
+                Err(error) => self.error.set(Some(error.message())),
+            }
+        });
+    }
+
+    /// The range never ends in the future.
+    fn show(self, range: TimeRange) {
+        let now = untrack(|| self.clock.present());
+        self.range.set(if range.to > now { TimeRange::ending_at(now, range.span_ms()) } else { range });
+    }
+
+    fn zoom(self, factor: f64) {
+        let at = untrack(|| self.selected());
+        self.show(self.range.get_untracked().zoomed(factor, at));
+    }
+
+    fn pan(self, share: f64) {
+        self.show(self.range.get_untracked().panned(share));
+    }
+
+    fn show_latest(self) {
+        self.cursor.set(None);
+        let now = untrack(|| self.clock.present());
+        self.show(TimeRange::ending_at(now, self.range.get_untracked().span_ms()));
+    }
+
+    /// Tracks.
+    fn selected(self) -> Timestamp {
+        self.cursor.get().unwrap_or_else(|| self.range.get().to)
+    }
+
+    /// Selects a time, and moves the chart if it is outside.
+    fn select(self, at: Timestamp) {
+        let now = untrack(|| self.clock.present());
+        let (at, range) = (at.min(now), self.range.get_untracked());
+        self.cursor.set(Some(at));
+        if !range.contains(at) {
+            self.show(TimeRange::around(at, range.span_ms(), now));
+        }
+    }
+
+    fn open_selected(self) {
+        self.history.open(untrack(|| self.selected()));
+    }
+
+    /// Reads the loaded timeline. Tracks.
+    fn with<T>(self, read: impl FnOnce(&LockTimeline, Timestamp) -> T) -> Option<T> {
+        self.loaded.with(|loaded| loaded.as_ref().map(|loaded| read(&loaded.timeline, loaded.at)))
+    }
+
+    fn gaps(self) -> Vec<(f64, f64)> {
+        let range = self.range.get();
+        self.with(|timeline, _| gap_sides(range, &timeline.gaps)).unwrap_or_default()
+    }
+
+    fn marks(self) -> Vec<Shape> {
+        let position = self.range.get().position(self.selected());
+        vec![("cursor", frame((position, position)))]
+    }
+}
+
+pub(super) fn lock_timeline(path: String) -> AnyView {
+    let (router, clock) = (expect_context::<Router>(), expect_context::<Stream>().clock);
+    let state = TimelineState::new(clock, expect_context::<History>());
+    Effect::new(move || match clock.moment.get() {
+        Some(moment) => state.select(moment),
+        None => state.show_latest(),
+    });
+    Effect::new(move || {
+        let (cluster, path, range) = (router.cluster(), path.clone(), state.range.get());
+        let load = move || state.load(cluster, path, range);
+        if let Ok(timer) = set_timeout_with_handle(load, LOAD_DELAY) {
+            on_cleanup(move || timer.clear());
+        }
+    });
+    // Until a time is selected, the chart follows the present. Longer ranges take the server too long.
+    let refresh = move || {
+        let is_cheap = state.range.get_untracked().span_ms() <= DAY_MS;
+        let is_idle = state.running_requests.get_value() == 0;
+        if is_cheap && is_idle && state.cursor.get_untracked().is_none() && !document().hidden() {
+            state.show_latest();
+        }
+    };
+    if let Ok(timer) = set_interval_with_handle(refresh, REFRESH_INTERVAL) {
+        on_cleanup(move || timer.clear());
+    }
+    let worst = Memo::new(move |_| state.with(worst_hold).flatten());
+    // Keep the chart while other data arrives, because it has the focus.
+    let content = Memo::new(move |_| {
+        let is_empty = state.with(|timeline, _| timeline.contenders.is_empty());
+        match (is_empty, router.option("as", &FORMS)) {
+            (None, _) => state.error.get().map_or(Content::Loading, Content::Failed),
+            (Some(_), false) => Content::Chart,
+            (Some(false), true) => Content::Table,
+            (Some(true), true) => Content::EmptyTable,
+        }
+    });
+    let body = move || match content.get() {
+        Content::Loading => skeleton(8),
+        Content::Failed(error) => error_state("The timeline is not available", error),
+        Content::Chart => untrack(|| chart(state, worst)),
+        Content::Table => untrack(|| contender_table(state)),
+        Content::EmptyTable => empty_state(Icon::HISTORY, "No clients", text::NO_CONTENDERS_BODY),
+    };
+    let outdated = move || {
+        let error = state.error.get().filter(|_| state.loaded.with(Option::is_some));
+        error.map(
+            |error| view! { <p class="footnote warn" role="status">"Could not load this time. " {error}</p> },
+        )
+    };
+    view! {
+        <div class="timeline" data-testid="timeline">
+            {dynamic(move || worst.get().map(|worst| headline(&worst)))}
+            {tools(state)}
+            {dynamic(body)}
+            {dynamic(outdated)}
+            {dynamic(move || selected_note(state))}
+            {dynamic(move || state.with(|timeline, _| durations(timeline)))}
+        </div>
+    }
+    .into_any()
+}
+
+fn headline(worst: &WorstHold) -> AnyView {
+    let (from, to) = worst.span;
+    let time = text::time_range(TimeRange { from, to }, utc_offset_minutes(from));
+    let end = worst.end.map(|end| format!(", then {}", text::contender_end(end)));
+    view! {
+        <div class="timeline-head" data-testid="worst-hold">
+            <h2>{text::worst_hold(worst)}</h2>
+            <p class="soft num">{time} {end}</p>
+        </div>
+    }
+    .into_any()
+}
+
+fn tools(state: TimelineState) -> AnyView {
+    let tool = |label: &'static str, symbol: Icon, press: fn(TimelineState)| {
+        view! {
+            <button type="button" class="icon-button" title=label aria-label=label on:click=move |_| press(state)>
+                {icon(symbol)}
+            </button>
+        }
+    };
+    let range = move || {
+        let range = state.range.get();
+        text::time_range(range, utc_offset_minutes(range.from))
+    };
+    let entry = |class: &'static str, label: &'static str| {
+        view! { <span><span class=format!("swatch {class}") aria-hidden="true"></span> {label}</span> }
+    };
+    let long_wait = move || {
+        let threshold = state.with(|timeline, _| timeline.long_wait_ms).flatten()?;
+        Some(format!("waits over {}", text::round_duration(threshold)))
+    };
+    let long_waits = move || {
+        long_wait().map(|label| {
+            view! { <span><span class="swatch late" aria-hidden="true"></span> {label}</span> }
+        })
+    };
+    view! {
+        <div class="timeline-tools">
+            {tool("Earlier", Icon::BACK, |state| state.pan(-PAN_SHARE))}
+            <span class="num strong" data-testid="timeline-range">{range}</span>
+            {tool("Later", Icon::CHEVRON, |state| state.pan(PAN_SHARE))}
+            {tool("Zoom out", Icon::MINUS, |state| state.zoom(1.0 / ZOOM_FACTOR))}
+            {tool("Zoom in", Icon::PLUS, |state| state.zoom(ZOOM_FACTOR))}
+            <button type="button" class="button small" on:click=move |_| state.show_latest()>"Latest"</button>
+            <span class="spacer"></span>
+            <p class="legend quiet">{entry("held", "holds")} {entry("wait", "waits")} {dynamic(long_waits)}</p>
+            {option_control("Form", "as", &FORMS)}
+        </div>
+    }
+    .into_any()
+}
+
+/// The lane of the holders stays visible while the others scroll.
+fn chart(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView {
+    let lanes = Memo::new(move |_| state.with(lanes).unwrap_or_default());
+    let clients = Memo::new(move |_| {
+        lanes.with(|lanes| lanes.iter().map(|lane| lane.client.clone()).collect::<Vec<String>>())
+    });
+    let count = Memo::new(move |_| clients.with(Vec::len));
+    let kind = ListKind { role: "group", class: "t-lanes", label: "Clients, in queue order", one_line: true };
+    let slice = move |range| clients.with(|clients| slice_rows(clients, range));
+    let row = move |client: String, _: Signal<usize>| client_lane(state, lanes, client);
+    let rows = virtual_rows(ListHandle::new(), kind, holder_lane(state, worst), count, slice, row);
+    view! {
+        <div
+            class="lanes"
+            on:wheel=move |event| handle_wheel(state, &event)
+            on:pointerdown=move |event| handle_drag(state, &event)
+            on:click=move |event| {
+                let position = pointer_position(state.chart, &event).filter(|_| !state.dragged.get_value());
+                if let Some(position) = position {
+                    state.select(state.range.get_untracked().time_at(position));
+                }
+            }
+        >
+            {rows_box("lanes-box", count, rows)}
+        </div>
+    }
+    .into_any()
+}
+
+fn holder_lane(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView {
+    let shapes = move || {
+        let range = state.range.get();
+        let threshold = state.with(|timeline, _| timeline.long_wait_ms).flatten();
+        let late = worst.get().filter(|worst| {
+            threshold.is_some_and(|threshold| worst.span.0.millis_until(worst.span.1) >= threshold)
+        });
+        let held = state.with(|timeline, at| ("held", bars(range, &holds(timeline, at))));
+        held.into_iter().chain(late.map(|late| ("worst", bars(range, &[late.span])))).collect::<Vec<_>>()
+    };
+    let names = move || {
+        let range = state.range.get();
+        state.with(|timeline, at| hold_names(timeline, range, at)).unwrap_or_default()
+    };
+    let value_text = move || {
+        let selected = state.selected();
+        let moment = state.with(|timeline, _| lock_at(timeline, selected)).flatten();
+        format!("{}: {}", short_time(selected), text::lock_moment(moment.as_ref()))
+    };
+    view! {
+        <div class="lane-head">
+            <div class="lane axis">
+                <span class="lane-name"></span>
+                <div class="lane-chart">{time_axis(move || state.range.get(), AXIS_LABELS)}</div>
+            </div>
+            <div class="lane">
+                <span class="lane-name"><span class="marker holds" aria-hidden="true"></span> "Held by"</span>
+                <div
+                    class="lane-chart"
+                    node_ref=state.chart
+                    role="slider"
+                    tabindex="0"
+                    aria-label="Selected time"
+                    aria-description=text::TIMELINE_KEYS
+                    aria-valuemin="0"
+                    aria-valuemax="1000"
+                    aria-valuenow=move || format!("{:.0}", state.range.get().position(state.selected()))
+                    aria-valuetext=value_text
+                    data-testid="timeline-chart"
+                    on:keydown=move |event| handle_key(state, &event)
+                >
+                    {time_chart(move || state.gaps(), shapes, move || state.marks())}
+                    {bar_names(names)}
+                </div>
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+fn client_lane(state: TimelineState, lanes: Memo<Vec<Lane>>, client: String) -> AnyView {
+    let name = name_text(&client);
+    let lane = latest(move || lanes.with(|lanes| lanes.iter().find(|lane| lane.client == client).cloned()));
+    let shapes = move || {
+        let range = state.range.get();
+        lane.with(|lane| {
+            let Some(lane) = lane else { return Vec::new() };
+            let shapes = [("wait", &lane.waits), ("late", &lane.long_waits), ("held", &lane.holds)];
+            shapes.into_iter().map(|(class, spans)| (class, bars(range, spans))).collect()
+        })
+    };
+    view! {
+        <div class="lane">
+            <span class="lane-name"><span class="marker" aria-hidden="true"></span> {name}</span>
+            <div class="lane-chart">{time_chart(move || state.gaps(), shapes, move || state.marks())}</div>
+        </div>
+    }
+    .into_any()
+}
+
+fn handle_key(state: TimelineState, event: &web_sys::KeyboardEvent) {
+    if event.ctrl_key() || event.meta_key() || event.alt_key() {
+        return;
+    }
+    let range = state.range.get_untracked();
+    let step = |share: f64| {
+        let distance = (range.span_ms() as f64 * share) as i64;
+        state.select(Timestamp(untrack(|| state.selected()).0 + distance));
+    };
+    match event.key().as_str() {
+        "ArrowLeft" => step(-KEY_SHARE),
+        "ArrowRight" => step(KEY_SHARE),
+        "PageUp" => state.pan(-PAN_SHARE),
+        "PageDown" => state.pan(PAN_SHARE),
+        "Home" => state.select(range.from),
+        "End" => state.select(range.to),
+        "+" | "=" => state.zoom(ZOOM_FACTOR),
+        "-" => state.zoom(1.0 / ZOOM_FACTOR),
+        "Enter" => state.open_selected(),
+        _ => return,
+    }
+    event.prevent_default();
+    event.stop_propagation();
+}
+
+/// The wheel scrolls the page. With Ctrl or a pinch it zooms; horizontally it moves the chart.
+fn handle_wheel(state: TimelineState, event: &web_sys::WheelEvent) {
+    let range = state.range.get_untracked();
+    if event.ctrl_key() || event.meta_key() {
+        if let Some(position) = pointer_position(state.chart, event) {
+            let factor = (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp();
+            state.show(range.zoomed(factor, range.time_at(position)));
+        }
+    } else if event.delta_x().abs() > event.delta_y().abs() {
+        state.pan(event.delta_x() / chart_width(state));
+    } else {
+        return;
+    }
+    event.prevent_default();
+}
+
+fn handle_drag(state: TimelineState, event: &web_sys::PointerEvent) {
+    let (range, width) = (state.range.get_untracked(), chart_width(state));
+    track_drag(event, state.dragged, move |(distance, _)| state.show(range.panned(-distance / width)));
+}
+
+/// In pixels.
+fn chart_width(state: TimelineState) -> f64 {
+    state.chart.get_untracked().map_or(1.0, |chart| f64::from(chart.client_width()).max(1.0))
+}
+
+fn selected_note(state: TimelineState) -> Option<AnyView> {
+    let selected = state.selected();
+    let moment = state.with(|timeline, _| lock_at(timeline, selected))?;
+    let note = view! {
+        <p class="cell-note" data-testid="timeline-note">
+            <span class="strong num">{short_time(selected)}</span>
+            <span class="grow">{text::lock_moment(moment.as_ref())}</span>
+            <button type="button" class="link" on:click=move |_| state.open_selected()>"Open this time"</button>
+            <kbd>"Enter"</kbd>
+        </p>
+    };
+    Some(note.into_any())
+}
+
+fn durations(timeline: &LockTimeline) -> AnyView {
+    let durations = &timeline.durations;
+    let row = |(name, percentiles): (&'static str, Option<Percentiles>)| {
+        let Percentiles { p50_ms, p95_ms, p99_ms, max_ms } = percentiles?;
+        let value = |millis: u64| view! { <td class="right num">{format_latency(millis)}</td> };
+        let values = [p50_ms, p95_ms, p99_ms, max_ms].map(value).into_iter().collect_view();
+        Some(view! { <tr><th scope="row">{name}</th>{values}</tr> })
+    };
+    let rows = [
+        ("Time held", durations.held),
+        ("Time waited", durations.waited),
+        ("Hand-over", durations.hand_over),
+    ];
+    let rows = rows.into_iter().filter_map(row).collect_view();
+    let end = |gap: Option<Timestamp>| gap.unwrap_or(timeline.to).min(timeline.to);
+    let missing: u64 =
+        timeline.gaps.iter().map(|gap| gap.since.max(timeline.from).millis_until(end(gap.until))).sum();
+    let missing = (missing > 0).then(|| format!(" ({} without data)", format_duration(missing)));
+    let left_out = (timeline.left_out > 0).then(|| {
+        let clients = text::many(u64::from(timeline.left_out), "short entry is", "short entries are");
+        view! { <p class="quiet footnote">{clients} " not in the chart. Zoom in to see them."</p> }
+    });
+    view! {
+        <table class="durations" data-testid="durations">
+            <thead>
+                <tr>
+                    <th scope="col">{text::many(durations.acquisitions, "acquisition", "acquisitions")} {missing}</th>
+                    {["p50", "p95", "p99", "Longest"].map(|title| view! { <th scope="col" class="right">{title}</th> }).into_iter().collect_view()}
+                </tr>
+            </thead>
+            <tbody>{rows}</tbody>
+        </table>
+        {left_out}
+    }
+    .into_any()
+}
+
+/// The newest first. A row opens the moment when its client got the lock or began to wait.
+fn contender_table(state: TimelineState) -> AnyView {
+    type Key = (Timestamp, String);
+    let key = |contender: &RecordedContender| (contender.joined, contender.name.clone());
+    let keys = Memo::new(move |_| {
+        let keys = |timeline: &LockTimeline, _: Timestamp| {
+            timeline.contenders.iter().rev().map(key).collect::<Vec<Key>>()
+        };
+        state.with(keys).unwrap_or_default()
+    });
+    let count = Memo::new(move |_| keys.with(Vec::len));
+    let row = move |wanted: Key, index: Signal<usize>| {
+        let contender = latest(move || {
+            let find = |timeline: &LockTimeline, _: Timestamp| {
+                timeline.contenders.iter().find(|contender| key(contender) == wanted).cloned()
+            };
+            state.with(find).flatten()
+        });
+        let open = move || {
+            if let Some(contender) = contender.get_untracked() {
+                state.history.open(contender.acquired.unwrap_or(contender.joined));
+            }
+        };
+        view! {
+            <div
+                class="row"
+                role="row"
+                tabindex="0"
+                data-row=""
+                data-testid="timeline-row"
+                aria-rowindex=move || (index.get() + 2).to_string()
+                on:click=move |_| open()
+                on:keydown=move |event| {
+                    if event.key() == "Enter" {
+                        open();
+                    }
+                }
+            >
+                {cells(COLUMNS, contender)}
+            </div>
+        }
+        .into_any()
+    };
+    let kind =
+        ListKind { role: "grid", class: "t-contenders", label: "Holders and waiters", one_line: false };
+    let slice = move |range| keys.with(|keys| slice_rows(keys, range));
+    rows_box("", count, virtual_rows(ListHandle::new(), kind, column_titles(COLUMNS), count, slice, row))
+}

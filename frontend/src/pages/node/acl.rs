@@ -1,0 +1,287 @@
+//! The ACL of a znode, and the form that replaces it.
+
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use zooscope_protocol::action::{ExpectedZnode, SetAcl};
+use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedTree, Selection};
+use zooscope_protocol::view::ChildList;
+use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
+
+use crate::api::ApiError;
+use crate::components::{
+    EDIT_ACL, action_button, after_dialog_closes, dialog_head, dynamic, keyed_rows, modal, section,
+};
+use crate::pages::recipe_form::select_field;
+use crate::router::Router;
+use crate::state::{BulkJobs, BulkReview, Reviews, node_identity, use_view};
+use crate::text;
+
+const ADMIN: u32 = 16;
+const PERMISSIONS: [(u32, &str); 5] =
+    [(1, "Read"), (2, "Write"), (4, "Create"), (8, "Delete"), (ADMIN, "Administer")];
+
+/// The scheme in the request, twice, and its label.
+const GRANTEES: [(&str, &str, &str); 5] = [
+    ("world", "world", "Anyone"),
+    ("password", "password", "User with password"),
+    ("ip", "ip", "Address"),
+    ("sasl", "sasl", "SASL user"),
+    ("", "", "Other scheme"),
+];
+
+pub(super) fn acl_section(fetched: RwSignal<Option<Result<Node, ApiError>>>) -> impl IntoView {
+    let entries = move || {
+        fetched.with(|fetched| match fetched {
+            None => ().into_any(),
+            Some(Err(error)) => {
+                let class = if error.code().is_some() { "quiet footnote" } else { "warn footnote" };
+                view! { <p class=class>{error.message()}</p> }.into_any()
+            }
+            Some(Ok(Node { acl: None, .. })) => view! { <p class="quiet footnote">"Unknown."</p> }.into_any(),
+            Some(Ok(Node { acl: Some(acl), .. })) => access_list(acl).into_any(),
+        })
+    };
+    let opened = RwSignal::new(None::<OpenedAcl>);
+    let current = move || fetched.with(|fetched| OpenedAcl::of(fetched.as_ref()?.as_ref().ok()?));
+    let path = move || Some(current()?.znode.path);
+    let unknown = move || current().is_none().then(|| text::ACL_UNKNOWN.to_owned());
+    let edit = action_button(EDIT_ACL, path, path, unknown, move |_, _| opened.set(untrack(current)));
+    let form = move || opened.get().map(|acl| untrack(|| acl_form(acl, move || opened.set(None))));
+    section("Access", edit, view! { {dynamic(entries)} {dynamic(form)} })
+}
+
+pub(crate) fn access_list(acl: &[AclEntry]) -> impl IntoView + use<> {
+    let row = |entry: &AclEntry| {
+        let raw = format!("{}:{}", entry.scheme, entry.id);
+        view! { <dt title=raw>{text::grantee(&entry.scheme, &entry.id)}</dt><dd>{text::permissions(entry.permissions)}</dd> }
+    };
+    view! { <dl class="facts">{acl.iter().map(row).collect_view()}</dl> }
+}
+
+/// The ACL that the user has seen.
+#[derive(Clone)]
+struct OpenedAcl {
+    znode: ExpectedZnode,
+    version: i32,
+    entries: Vec<AclEntry>,
+}
+
+impl OpenedAcl {
+    fn of(node: &Node) -> Option<Self> {
+        Some(Self { znode: node_identity(node), version: node.stat.aversion, entries: node.acl.clone()? })
+    }
+}
+
+#[derive(Clone, Copy)]
+struct EntryFields {
+    key: u32,
+    scheme: RwSignal<&'static str>,
+    name: RwSignal<String>,
+    password: RwSignal<String>,
+    permissions: RwSignal<u32>,
+    /// The ID of an existing user, with the hash of the password.
+    digest: StoredValue<String>,
+}
+
+impl EntryFields {
+    fn new(key: u32, entry: &AclEntry) -> Self {
+        let AclEntry { scheme, id, permissions } = entry;
+        let user = || id.split(':').next().unwrap_or_default().to_owned();
+        let digest = if scheme == "digest" { id.clone() } else { String::new() };
+        let (scheme, name) = match scheme.as_str() {
+            "world" => ("world", String::new()),
+            "digest" => ("password", user()),
+            "ip" => ("ip", id.clone()),
+            "sasl" => ("sasl", id.clone()),
+            other => ("", format!("{other}:{id}")),
+        };
+        Self {
+            key,
+            scheme: RwSignal::new(scheme),
+            name: RwSignal::new(name),
+            password: RwSignal::default(),
+            permissions: RwSignal::new(*permissions),
+            digest: StoredValue::new(digest),
+        }
+    }
+
+    /// Errors: what is missing. Tracks.
+    fn entry(self) -> Result<AclEntry, &'static str> {
+        let (name, password) = (self.name.get().trim().to_owned(), self.password.get());
+        let (scheme, id) = match self.scheme.get() {
+            "world" => ("world", "anyone".to_owned()),
+            _ if name.is_empty() => return Err("Enter a name."),
+            "password" if !password.is_empty() => ("password", format!("{name}:{password}")),
+            "password" => {
+                // The hash covers the name, too.
+                let digest = self.digest.get_value();
+                let is_same = digest.split_once(':').is_some_and(|(user, _)| user == name);
+                ("digest", Some(digest).filter(|_| is_same).ok_or("Enter a password.")?)
+            }
+            "" => {
+                let (scheme, id) = name.split_once(':').ok_or("Enter a scheme and an ID.")?;
+                return Ok(self.granted(scheme, id.to_owned()));
+            }
+            scheme => (scheme, name),
+        };
+        Ok(self.granted(scheme, id))
+    }
+
+    fn granted(self, scheme: &str, id: String) -> AclEntry {
+        AclEntry { scheme: scheme.to_owned(), id, permissions: self.permissions.get() }
+    }
+}
+
+fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
+    let (reviews, router) = (expect_context::<Reviews>(), expect_context::<Router>());
+    let bulk_jobs = expect_context::<BulkJobs>();
+    let OpenedAcl { znode, version, entries } = opened;
+    let fields = (0..).zip(&entries).map(|(key, entry)| EntryFields::new(key, entry));
+    let rows = RwSignal::new(fields.collect::<Vec<_>>());
+    let acl = move || {
+        let acl = rows.read().iter().map(|row| row.entry()).collect::<Result<Vec<_>, _>>()?;
+        let has_admin = acl.iter().any(|entry| entry.permissions & ADMIN != 0);
+        if has_admin { Ok(acl) } else { Err(text::ACL_WITHOUT_ADMIN) }
+    };
+    let disabled_reason = Memo::new(move |_| acl().err());
+    let add = move |_| {
+        let entry = AclEntry { scheme: "digest".to_owned(), id: String::new(), permissions: 1 };
+        rows.update(|rows| {
+            let key = rows.last().map_or(0, |row| row.key + 1);
+            rows.push(EntryFields::new(key, &entry));
+        });
+        focus_last_entry();
+    };
+    let row = move |key: u32, _| {
+        let fields = rows.read_untracked().iter().find(|row| row.key == key).copied()?;
+        let remove = move || {
+            rows.update(|rows| rows.retain(|row| row.key != key));
+            focus_last_entry();
+        };
+        Some(entry_row(fields, remove))
+    };
+    let keys = move || rows.read().iter().map(|row| row.key).collect::<Vec<_>>();
+    let includes_tree = RwSignal::new(false);
+    let (path, scope) = (znode.path.to_string(), scope_choice(znode.path.clone(), includes_tree));
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        let (Ok(acl), Some(route)) = (untrack(acl), router.route_untracked()) else { return };
+        let (znode, target, includes_tree) = (znode.clone(), znode.target(), includes_tree.get_untracked());
+        close();
+        after_dialog_closes(move || {
+            if includes_tree {
+                let action = BulkAction::SetAcl { acl_version: version, acl };
+                let request = BulkRequest { action, select: Selection::Tree(SelectedTree { tree: target }) };
+                bulk_jobs.review(BulkReview { cluster: route.cluster, queue: znode.path, request });
+            } else {
+                let action = Action::SetAcl(SetAcl { target, acl_version: version, acl });
+                reviews.open_review(&route.cluster, &znode.path, action, Some(znode.clone()));
+            }
+        });
+    };
+    let content = view! {
+        <form class="card sheet-form plain" on:submit=submit>
+            {dialog_head(view! { <h2>"Edit access"</h2> <p class="mono soft">{path}</p> }, close)}
+            <div class="acl-entries">{keyed_rows(keys, row)}</div>
+            <div>
+                <button type="button" class="button small" data-testid="acl-add" on:click=add>"Add entry"</button>
+            </div>
+            {scope}
+            <div class="sheet-actions">
+                <button type="submit" class="button solid" data-testid="acl-review" prop:disabled=move || disabled_reason.with(Option::is_some)>
+                    "Review…"
+                </button>
+                <span class="soft" aria-live="polite">{dynamic(move || disabled_reason.get())}</span>
+            </div>
+        </form>
+    };
+    modal("ask", "Edit access", "acl-dialog", close, content)
+}
+
+/// Selects the znode alone or its whole subtree. Hidden if it has no children.
+fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let view = use_view(move || Some((router.cluster(), View::Children(ChildRange::first(path.clone(), 1)))));
+    let below = Memo::new(move |_| view.read(|list: &ChildList| list.descendants).unwrap_or(0));
+    let has_children = Memo::new(move |_| below.get() > 0);
+    let option = move |value: bool, testid: &'static str, label: AnyView| {
+        view! {
+            <label class="acl-choice">
+                <input
+                    type="radio"
+                    name="acl-scope"
+                    data-testid=testid
+                    prop:checked=move || includes_tree.get() == value
+                    on:change=move |_| includes_tree.set(value)
+                />
+                {label}
+            </label>
+        }
+    };
+    dynamic(move || {
+        has_children.get().then(|| {
+            view! {
+                <div class="acl-choices" role="radiogroup" aria-label="Replace the ACL of">
+                    {option(false, "acl-znode", "This znode".into_any())}
+                    {option(true, "acl-tree", dynamic(move || text::znode_and_below(below.get())).into_any())}
+                </div>
+            }
+        })
+    })
+}
+
+fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView {
+    let EntryFields { scheme, name, password, permissions, digest, .. } = fields;
+    let input = |label: &'static str, kind: &'static str, hint: &'static str, field: RwSignal<String>| {
+        view! {
+            <label class="form-field">
+                <span>{label}</span>
+                <input type=kind placeholder=hint autocomplete="off" spellcheck="false" data-testid=format!("acl-{kind}") bind:value=field/>
+            </label>
+        }
+    };
+    let password_hint = if digest.with_value(String::is_empty) { "" } else { "Unchanged" };
+    let name_fields = move || match scheme.get() {
+        "world" => ().into_any(),
+        "password" => view! {
+            {input("User", "text", "", name)}
+            {input("Password", "password", password_hint, password)}
+        }
+        .into_any(),
+        "ip" => input("Address", "text", "10.0.0.0/8", name).into_any(),
+        "sasl" => input("User", "text", "", name).into_any(),
+        _ => input("Scheme and ID", "text", "x509:CN=ana", name).into_any(),
+    };
+    let checkbox = |(bit, label): (u32, &'static str)| {
+        view! {
+            <label class="acl-choice">
+                <input
+                    type="checkbox"
+                    prop:checked=move || permissions.get() & bit != 0
+                    on:change=move |_| permissions.update(|granted| *granted ^= bit)
+                />
+                {label}
+            </label>
+        }
+    };
+    view! {
+        <div class="acl-entry" role="group" aria-label="Entry">
+            {select_field("Who", &GRANTEES, scheme, "acl-who")}
+            {dynamic(name_fields)}
+            <div class="acl-choices">
+                {PERMISSIONS.into_iter().map(checkbox).collect_view()}
+                <button type="button" class="link" data-testid="acl-remove" on:click=move |_| remove()>"Remove"</button>
+            </div>
+        </div>
+    }
+}
+
+/// After an entry was added or removed.
+fn focus_last_entry() {
+    request_animation_frame(|| {
+        let field = document().query_selector(".acl-entry:last-of-type select").ok().flatten();
+        if let Some(field) = field.and_then(|field| field.dyn_into::<web_sys::HtmlElement>().ok()) {
+            let _ = field.focus();
+        }
+    });
+}

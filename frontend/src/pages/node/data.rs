@@ -1,0 +1,218 @@
+//! The data of a znode, decoded and in a format of choice.
+
+use leptos::prelude::*;
+use zooscope_protocol::Node;
+
+use crate::api::{self, ApiError};
+use crate::components::{CopyButton, dynamic, section, segmented_control};
+use crate::format::{DataFormat, ZnodeData, format_size};
+use crate::router::Router;
+use crate::text;
+
+/// More text would slow down the page.
+const MAX_TEXT_BYTES: usize = 16 * 1024 * 1024;
+
+/// The name of a character set and its label in browsers. UTF-8 needs no conversion.
+const CHARSETS: [(&str, &str); 6] = [
+    ("UTF-8", ""),
+    ("GB18030", "gb18030"),
+    ("Latin-1", "latin1"),
+    ("Shift-JIS", "shift_jis"),
+    ("UTF-16 LE", "utf-16le"),
+    ("UTF-16 BE", "utf-16be"),
+];
+
+pub(super) fn data_section(
+    node: Memo<Option<Node>>,
+    fetched: RwSignal<Option<Result<Node, ApiError>>>,
+    load_rest: Callback<()>,
+    edit_button: AnyView,
+) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let stored = move || match fetched.read().as_ref() {
+        Some(Ok(node)) => stored_data(node),
+        _ => node.read().as_ref().map(stored_data).unwrap_or_default(),
+    };
+    let readable = Memo::new(move |_| node.read().as_ref().is_none_or(|node| node.readable));
+    let length = move || {
+        node.read().as_ref().map(|node| format_size(u64::try_from(node.stat.data_length).unwrap_or(0)))
+    };
+    let download = move || {
+        let path = node.read().as_ref().filter(|node| node.readable)?.path.to_string();
+        let url = api::node_data_url(&router.cluster(), &path);
+        Some(view! { <a class="link" href=url download="" data-testid="download">"Download"</a> })
+    };
+    let content = move || match readable.get() {
+        true => data_view(Signal::derive(stored), Some(load_rest)),
+        false => view! { <p class="warn footnote">{text::NOT_READABLE}</p> }.into_any(),
+    };
+    let head = view! { <span class="quiet num">{dynamic(length)}</span> {dynamic(download)} {edit_button} };
+    section("Data", head, dynamic(content))
+}
+
+fn stored_data(node: &Node) -> ZnodeData {
+    let is_queue_item = node.part_of.as_ref().is_some_and(|part| part.queue && part.path != node.path);
+    ZnodeData { bytes: node.data.0.clone(), truncated: node.truncated, is_queue_item, ..ZnodeData::default() }
+}
+
+/// What is shown, and how.
+#[derive(Clone, Copy)]
+struct ViewState {
+    stored: Memo<ZnodeData>,
+    as_stored: RwSignal<bool>,
+    charset: RwSignal<(&'static str, &'static str)>,
+    /// The data after decoding.
+    data: Memo<ZnodeData>,
+    selected_format: RwSignal<Option<DataFormat>>,
+    format: Memo<DataFormat>,
+    max_text_bytes: RwSignal<usize>,
+    /// The text, and whether it continues.
+    rendered: Memo<(String, bool)>,
+}
+
+impl ViewState {
+    fn new(stored: Signal<ZnodeData>) -> Self {
+        let stored = Memo::new(move |_| stored.get());
+        let as_stored = RwSignal::new(false);
+        let charset = RwSignal::new(CHARSETS[0]);
+        let data = Memo::new(move |_| {
+            let data = stored.get();
+            let data = if as_stored.get() { data } else { data.decoded() };
+            convert_charset(data, charset.get())
+        });
+        let selected_format = RwSignal::new(None::<DataFormat>);
+        let format = Memo::new(move |_| {
+            let formats = data.with(ZnodeData::formats);
+            let selected = selected_format.get().filter(|format| formats.contains(format));
+            selected.or(formats.first().copied()).unwrap_or(DataFormat::Hex)
+        });
+        let max_text_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
+        let rendered = Memo::new(move |_| {
+            let max = max_text_bytes.get();
+            let mut text = data.with(|data| data.render(format.get(), max));
+            let continues = text.len() > max;
+            text.truncate(text.floor_char_boundary(max));
+            (text, continues)
+        });
+        Self { stored, as_stored, charset, data, selected_format, format, max_text_bytes, rendered }
+    }
+
+    fn select_format(self, format: DataFormat) {
+        self.selected_format.set(Some(format));
+        if matches!(format, DataFormat::Hex | DataFormat::Base64) {
+            self.charset.set(CHARSETS[0]);
+        }
+    }
+
+    fn toggle_decoding(self) {
+        self.as_stored.update(|as_stored| *as_stored = !*as_stored);
+        self.charset.set(CHARSETS[0]);
+    }
+}
+
+/// `load_rest` is called if the user wants to see more than the beginning.
+pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()>>) -> AnyView {
+    let state = ViewState::new(stored);
+    let is_empty = Memo::new(move |_| state.stored.with(|stored| stored.bytes.is_empty()));
+    let formats = Memo::new(move |_| state.data.with(ZnodeData::formats));
+    let format_control = move || {
+        let options = formats.get().into_iter().map(|format| (format, format.name())).collect();
+        segmented_control(
+            "Format",
+            options,
+            move || state.format.get(),
+            move |format| state.select_format(format),
+        )
+    };
+    let has_charsets =
+        Memo::new(move |_| state.charset.get() != CHARSETS[0] || !state.data.with(ZnodeData::is_printable));
+    let text = Signal::derive(move || state.rendered.with(|(text, _)| text.clone()));
+    let content = move || {
+        if is_empty.get() {
+            return view! { <p class="quiet">"No data."</p> }.into_any();
+        }
+        view! {
+            <div class="data-tools">
+                {dynamic(format_control)}
+                {dynamic(move || has_charsets.get().then(|| charset_select(state.charset)))}
+                <CopyButton value=text what="data"/>
+            </div>
+            <pre class="data" tabindex="0" aria-label="Data">{dynamic(move || text.get())}</pre>
+            {dynamic(move || layers_note(state))}
+            {dynamic(move || rest_note(state, load_rest))}
+        }
+        .into_any()
+    };
+    dynamic(content).into_any()
+}
+
+/// `gzip → JSON`.
+fn layers_note(state: ViewState) -> Option<impl IntoView> {
+    let layers = state.data.with(|data| data.layers.join(" → "));
+    let (label, button) = if state.as_stored.get() {
+        ("As stored".to_owned(), "Decode")
+    } else if layers.is_empty() {
+        return None;
+    } else {
+        (format!("{layers} → {}", state.format.get().name()), "Show as stored")
+    };
+    Some(view! {
+        <p class="quiet footnote">
+            <span data-testid="layers">{label}</span> " "
+            <button type="button" class="link" data-testid="framing" on:click=move |_| state.toggle_decoding()>{button}</button>
+        </p>
+    })
+}
+
+/// Says that there is more data, and offers to show it.
+fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl IntoView> {
+    let (is_truncated, length) = state.stored.with(|stored| (stored.truncated, stored.bytes.len()));
+    let load_rest = load_rest.filter(|_| is_truncated && length < api::MAX_DATA_BYTES);
+    let text_continues = state.rendered.with(|(_, continues)| *continues);
+    let is_limited = !is_truncated && state.data.with(|data| data.truncated);
+    if !is_truncated && !is_limited && !text_continues {
+        return None;
+    }
+    let can_show_more =
+        load_rest.is_some() || (text_continues && state.max_text_bytes.get() < MAX_TEXT_BYTES);
+    let show_more = move |_| {
+        state.max_text_bytes.update(|max| *max *= 4);
+        if let Some(load_rest) = load_rest {
+            load_rest.run(());
+        }
+    };
+    let button = can_show_more.then(|| {
+        view! { <button type="button" class="link" data-testid="show-more" on:click=show_more>"Show more"</button> }
+    });
+    let limit = is_limited.then_some("At most 8 MiB are decompressed. ");
+    Some(
+        view! { <p class="quiet footnote" data-testid="data-rest">"Only the beginning is shown. " {limit} {button}</p> },
+    )
+}
+
+fn charset_select(charset: RwSignal<(&'static str, &'static str)>) -> impl IntoView {
+    let option = move |(name, _): (&'static str, &'static str)| {
+        view! { <option value=name selected=move || charset.get().0 == name>{name}</option> }
+    };
+    let select = move |event| {
+        let name = event_target_value(&event);
+        charset.set(CHARSETS.into_iter().find(|(known, _)| *known == name).unwrap_or(CHARSETS[0]));
+    };
+    view! {
+        <select aria-label="Character set" data-testid="charset" on:change=select>
+            {CHARSETS.map(option).into_iter().collect_view()}
+        </select>
+    }
+}
+
+/// Replaces text in another character set by UTF-8.
+fn convert_charset(mut data: ZnodeData, (name, label): (&str, &str)) -> ZnodeData {
+    if !label.is_empty()
+        && let Ok(decoder) = web_sys::TextDecoder::new_with_label(label)
+        && let Ok(text) = decoder.decode_with_u8_array(&data.bytes)
+    {
+        data.bytes = text.into_bytes();
+        data.layers.push(name.to_owned());
+    }
+    data
+}

@@ -1,0 +1,296 @@
+//! Edits the data of a znode. The text stays on the page while the znode changes, and is merged with the changes.
+
+mod conflict;
+
+use leptos::html::{Input, Textarea};
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use wasm_bindgen_futures::{JsFuture, spawn_local};
+use zooscope_protocol::action::SetData;
+use zooscope_protocol::{Action, Bytes, Node};
+
+use self::conflict::{Choice, conflict_banner, merge_view};
+use crate::api::{self, ApiError};
+use crate::components::{EDIT, action_button, button, data_diff, dynamic, latest, level_mark};
+use crate::format::{Draft, Level, Merge, MergeRegion};
+use crate::router::{Router, encode};
+use crate::state::{ClusterState, Permissions, Reviews, node_identity};
+use crate::text;
+
+#[derive(Clone, Copy)]
+pub(super) struct Editor {
+    router: Router,
+    fetched: RwSignal<Option<Result<Node, ApiError>>>,
+    is_open: RwSignal<bool>,
+    /// The version that the user started to edit.
+    original: RwSignal<Option<Node>>,
+    /// The newest version with all of its data.
+    current: Memo<Option<Node>>,
+    /// Who saved the newest version, if it was saved with this console.
+    author: RwSignal<Option<String>>,
+    draft: RwSignal<Draft>,
+    is_edited: Memo<bool>,
+    /// `None` if the znode has not changed since the user started to edit it.
+    merge: Memo<Option<Merge>>,
+    choices: RwSignal<Vec<Choice>>,
+    /// The new data, or why it cannot be saved.
+    result: Memo<Result<Vec<u8>, &'static str>>,
+    /// The data in the last review.
+    reviewed: RwSignal<Option<Vec<u8>>>,
+}
+
+impl Editor {
+    pub(super) fn new(fetched: RwSignal<Option<Result<Node, ApiError>>>) -> Self {
+        let router = expect_context::<Router>();
+        let is_open = RwSignal::new(false);
+        let original = RwSignal::new(None::<Node>);
+        let draft = RwSignal::new(Draft::default());
+        let choices = RwSignal::new(Vec::<Choice>::new());
+        let current = latest(move || {
+            let fetched = fetched.read();
+            let node = fetched.as_ref()?.as_ref().ok()?;
+            (is_open.get() && !node.truncated).then(|| node.clone())
+        });
+        let is_edited = Memo::new(move |_| {
+            let is_changed = |node: &Node| draft.read().data().as_ref() != Some(&node.data.0);
+            original.read().as_ref().is_some_and(is_changed)
+        });
+        let merge = Memo::new(move |_| {
+            let (original, current) = (original.read(), current.read());
+            let (original, current) = (original.as_ref()?, current.as_ref()?);
+            let is_changed = original.stat.mzxid != current.stat.mzxid;
+            let [original, theirs] = [original, current].map(|node| Draft::new(&node.data.0));
+            is_changed.then(|| Merge::new(&original, &theirs, &draft.read())).flatten()
+        });
+        let chosen = move |region: &MergeRegion| {
+            choices.read().iter().find(|choice| choice.region == *region).map(|choice| choice.text.clone())
+        };
+        let result = Memo::new(move |_| {
+            let merged = merge.read().as_ref().map(|merge| merge.result(chosen));
+            let draft = merged.unwrap_or_else(|| Some(draft.get())).ok_or("Choose a version first.")?;
+            let data = draft.data().ok_or("This is not valid base64.")?;
+            let is_same = current.read().as_ref().is_some_and(|node| node.data.0 == data);
+            match data.len() {
+                _ if is_same => Err("No changes."),
+                0..=SetData::MAX_DATA => Ok(data),
+                _ => Err("The data must not exceed 1 MB."),
+            }
+        });
+        let (author, reviewed) = (RwSignal::new(None), RwSignal::new(None));
+        let editor = Self {
+            router,
+            fetched,
+            is_open,
+            original,
+            current,
+            author,
+            draft,
+            is_edited,
+            merge,
+            choices,
+            result,
+            reviewed,
+        };
+        Effect::new(move || editor.follow());
+        editor
+    }
+
+    /// Starts with the newest version, and closes when the reviewed data was saved.
+    fn follow(self) {
+        let Some(node) = self.current.get().filter(|_| self.is_open.get()) else { return };
+        let is_known = |original: &Node| original.stat.mzxid == node.stat.mzxid;
+        if self.original.read_untracked().as_ref().is_some_and(is_known) {
+            return;
+        }
+        if self.reviewed.read_untracked().as_ref() == Some(&node.data.0) {
+            self.close();
+        } else if self.is_edited.get_untracked() {
+            self.find_author(&node);
+        } else {
+            self.draft.set(Draft::new(&node.data.0));
+            self.original.set(Some(node));
+        }
+    }
+
+    fn close(self) {
+        self.is_open.set(false);
+        self.original.set(None);
+        self.draft.set(Draft::default());
+        self.choices.set(Vec::new());
+        self.reviewed.set(None);
+    }
+
+    /// The audit log knows who changed the previous version.
+    fn find_author(self, node: &Node) {
+        self.author.set(None);
+        let (path, previous) = (node.path.clone(), (node.stat.czxid, node.stat.version - 1));
+        let Some(route) = self.router.route_untracked() else { return };
+        let filters = format!(
+            "&kind=set_data&cluster={}&path={}",
+            encode(&route.cluster, false),
+            encode(path.as_str(), true)
+        );
+        spawn_local(async move {
+            let entries = api::audit(&filters, None, 20).await.map(|page| page.items).unwrap_or_default();
+            let entry = entries.into_iter().find(|entry| {
+                let changed = entry.identity.map(|identity| (identity.czxid, identity.version));
+                changed == Some(previous)
+                    && entry.path.as_deref() == Some(path.as_str())
+                    && !matches!(entry.outcome.as_deref(), Some("refused" | "denied"))
+            });
+            let _ = self.author.try_set(entry.map(|entry| entry.who));
+        });
+    }
+
+    fn review(self, reviews: Reviews) {
+        let (current, result) = (self.current.read_untracked(), self.result.read_untracked());
+        let (Some(route), Some(node), Ok(data)) =
+            (self.router.route_untracked(), current.as_ref(), result.as_ref())
+        else {
+            return;
+        };
+        self.reviewed.set(Some(data.clone()));
+        let seen = node_identity(node);
+        let action = Action::SetData(SetData { target: seen.target(), data: Bytes(data.clone()) });
+        reviews.open_review(&route.cluster, &node.path, action, Some(seen));
+    }
+}
+
+/// `load_rest` loads all data if the panel shows only the beginning.
+pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
+    let permissions = expect_context::<Permissions>();
+    let path = move || editor.fetched.read().as_ref()?.as_ref().ok().map(|node| node.path.clone());
+    let disabled_reason = move || {
+        let fetched = editor.fetched.read();
+        let node = match fetched.as_ref() {
+            None => return Some("The data is not loaded yet.".to_owned()),
+            Some(Err(error)) => return Some(error.message()),
+            Some(Ok(node)) => node,
+        };
+        let masked = || permissions.disabled_reason(&editor.router.cluster(), node.path.as_str(), "data");
+        if !node.readable {
+            return Some(masked().unwrap_or_else(|| text::NOT_READABLE.to_owned()));
+        }
+        if node.part_of.as_ref().is_some_and(|part| part.path != node.path) {
+            return Some(text::MEMBER_NOT_EDITABLE.to_owned());
+        }
+        let is_large = usize::try_from(node.stat.data_length).is_ok_and(|length| length > SetData::MAX_DATA);
+        is_large.then(|| text::TOO_LARGE_TO_EDIT.to_owned())
+    };
+    action_button(EDIT, path, path, disabled_reason, move |_, _| {
+        load_rest.run(());
+        editor.is_open.set(true);
+    })
+}
+
+/// Must not be rendered again while the znode changes, because the user may be typing.
+pub(super) fn editor_section(editor: Editor, is_deleted: Signal<bool>) -> impl IntoView {
+    let unsaved = editor.router.unsaved;
+    Effect::new(move || unsaved.set(editor.is_edited.get()));
+    on_cleanup(move || unsaved.set(false));
+    let has_data = Memo::new(move |_| editor.original.read().is_some());
+    dynamic(move || has_data.get().then(|| untrack(|| editor_form(editor, is_deleted))))
+}
+
+fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
+    let (cluster, reviews) = (expect_context::<ClusterState>(), expect_context::<Reviews>());
+    let field = NodeRef::<Textarea>::new();
+    Effect::new(move || {
+        if let Some(field) = field.get() {
+            let _ = field.focus();
+        }
+    });
+    let disabled_reason = Memo::new(move |_| {
+        let deleted = is_deleted.get().then(|| "This znode was deleted.".to_owned());
+        let invalid = || editor.result.read().as_ref().err().map(|reason| (*reason).to_owned());
+        deleted.or_else(|| cluster.disabled_reason.get()).or_else(invalid)
+    });
+    let discard = move || {
+        editor.close();
+        request_animation_frame(focus_edit_button);
+    };
+    let is_text = Memo::new(move |_| editor.draft.read().is_text());
+    let changes = move || {
+        let (current, result) = (editor.current.read(), editor.result.read());
+        Some(data_diff(&current.as_ref()?.data.0, result.as_ref().ok()?))
+    };
+    view! {
+        <section class="section editor" data-testid="editor" aria-label="Edit data">
+            <header class="section-head"><h2>"Edit data"</h2> {dynamic(move || format_label(editor))}</header>
+            {conflict_banner(editor, is_deleted)}
+            <textarea
+                node_ref=field
+                class="mono"
+                rows="4"
+                spellcheck="false"
+                aria-label="Data"
+                data-testid="editor-text"
+                prop:value=move || editor.draft.read().text.clone()
+                on:input=move |event| editor.draft.update(|draft| draft.text = event_target_value(&event))
+            ></textarea>
+            {dynamic(move || (!is_text.get()).then(|| view! { <p class="quiet footnote">{text::EDITED_AS_BASE64}</p> }))}
+            {merge_view(editor)}
+            {dynamic(changes)}
+            <div class="sheet-actions">
+                <button
+                    type="button"
+                    class="button solid"
+                    data-testid="editor-review"
+                    prop:disabled=move || disabled_reason.read().is_some()
+                    on:click=move |_| editor.review(reviews)
+                >
+                    "Review…"
+                </button>
+                {button("editor-discard", "Discard changes", discard)}
+                {file_button(editor.draft)}
+                <span class="soft" aria-live="polite">{dynamic(move || disabled_reason.get())}</span>
+            </div>
+        </section>
+    }
+    .into_any()
+}
+
+fn focus_edit_button() {
+    let element = document().query_selector("[data-key='e']").ok().flatten();
+    if let Some(element) = element.and_then(|element| element.dyn_into::<web_sys::HtmlElement>().ok()) {
+        let _ = element.focus();
+    }
+}
+
+fn format_label(editor: Editor) -> AnyView {
+    let original = editor.original.read();
+    let original = original.as_ref().map(|node| Draft::new(&node.data.0)).unwrap_or_default();
+    match editor.draft.read().format(&original) {
+        Ok(name) => view! { <span class="chip" data-testid="editor-format">{name}</span> }.into_any(),
+        Err(error) => view! {
+            <span class="warn" data-testid="editor-format">{level_mark(Level::Warn)} " Invalid JSON: " {error}</span>
+        }
+        .into_any(),
+    }
+}
+
+/// Replaces the data by a file.
+fn file_button(draft: RwSignal<Draft>) -> impl IntoView {
+    let input = NodeRef::<Input>::new();
+    let load = move |_| {
+        let Some(file) = input.get_untracked().and_then(|input| input.files()?.get(0)) else { return };
+        // One byte more shows that the file is too large.
+        let Ok(start) = file.slice_with_f64_and_f64(0.0, SetData::MAX_DATA as f64 + 1.0) else { return };
+        spawn_local(async move {
+            if let Ok(buffer) = JsFuture::from(start.array_buffer()).await {
+                let _ = draft.try_set(Draft::new(&js_sys::Uint8Array::new(&buffer).to_vec()));
+            }
+        });
+    };
+    let choose = move || {
+        if let Some(input) = input.get_untracked() {
+            // The same file can be chosen again.
+            input.set_value("");
+            input.click();
+        }
+    };
+    view! {
+        <input type="file" hidden=true node_ref=input data-testid="editor-file" on:change=load/>
+        {button("editor-choose-file", "Load file", choose)}
+    }
+}

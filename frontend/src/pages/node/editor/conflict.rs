@@ -1,0 +1,133 @@
+//! The original, their and your version beside each other. The user chooses where both sides changed the same lines.
+
+use leptos::prelude::*;
+use zooscope_protocol::Node;
+
+use crate::components::{diff_line, dynamic, elapsed, folded_range, problem_banner};
+use crate::format::{DiffKind, Level, MergeRegion, RegionText};
+use crate::pages::node::editor::Editor;
+use crate::text;
+
+/// The version that the user has chosen for a region.
+#[derive(Clone, PartialEq)]
+pub(super) struct Choice {
+    pub(super) region: MergeRegion,
+    pub(super) text: RegionText,
+}
+
+const VERSIONS: [&str; 3] = ["Original", "Theirs", "Yours"];
+
+pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl IntoView {
+    let texts = Memo::new(move |_| {
+        if is_deleted.get() {
+            return Some((text::DELETED_MEANWHILE.to_owned(), text::COPY_UNSAVED));
+        }
+        let (merge, original, current) = (editor.merge.read(), editor.original.read(), editor.current.read());
+        let has_conflict = merge.as_ref()?.regions.iter().any(|region| region.merged().is_none());
+        let (original, current) = (original.as_ref()?.stat, current.as_ref()?.stat);
+        let title = if original.czxid == current.czxid {
+            text::saved_meanwhile(editor.author.read().as_deref(), current.version, original.version)
+        } else {
+            text::RECREATED_MEANWHILE.to_owned()
+        };
+        Some((title, if has_conflict { text::CONFLICT } else { text::MERGED }))
+    });
+    dynamic(move || {
+        let (title, body) = texts.get()?;
+        Some(problem_banner(Level::Warn, "editor-conflict", &title, body, ().into_any()))
+    })
+}
+
+pub(super) fn merge_view(editor: Editor) -> impl IntoView {
+    dynamic(move || {
+        let merge = editor.merge.read();
+        let regions = &merge.as_ref()?.regions;
+        let mut numbers = [1; 3];
+        let row = |(index, region): (usize, &MergeRegion)| {
+            if region.is_unchanged() {
+                let (is_first, is_last) = (index == 0, index + 1 == regions.len());
+                return unchanged_rows(&region.original.lines, &mut numbers, is_first, is_last);
+            }
+            let lines = [&region.original, &region.theirs, &region.yours].map(|version| &version.lines[..]);
+            let has_conflict = region.merged().is_none();
+            let choice = has_conflict.then(|| choice_row(index, region, editor.choices));
+            view! { {merge_row(if has_conflict { "conflict" } else { "" }, lines, &mut numbers)} {choice} }
+                .into_any()
+        };
+        let rows = regions.iter().enumerate().map(row).collect_view();
+        Some(view! {
+            <div class="merge" role="group" aria-label="Versions" tabindex="0" data-testid="merge">
+                {merge_head(editor)} {rows}
+            </div>
+        })
+    })
+}
+
+fn merge_head(editor: Editor) -> impl IntoView {
+    let stat = |node: &Option<Node>| node.as_ref().map(|node| node.stat).unwrap_or_default();
+    let (original, current) = (stat(&editor.original.read()), stat(&editor.current.read()));
+    let title = |index: usize| view! { <span class="strong">{VERSIONS[index]}</span> };
+    view! {
+        <div class="merge-row merge-head soft">
+            <div>{title(0)} " version " {original.version}</div>
+            <div>{title(1)} " version " {current.version} ", " {elapsed(move || Some(current.mtime))} " ago"</div>
+            <div>{title(2)} " not saved"</div>
+        </div>
+    }
+}
+
+/// Only the lines near a change are shown.
+fn unchanged_rows(lines: &[String], numbers: &mut [usize; 3], is_first: bool, is_last: bool) -> AnyView {
+    let folded = folded_range(DiffKind::Same, lines.len(), is_first, is_last);
+    let start = merge_row("", [&lines[..folded.start]; 3], numbers);
+    numbers.iter_mut().for_each(|number| *number += folded.len());
+    let end = merge_row("", [&lines[folded.end..]; 3], numbers);
+    let label = text::many(folded.len() as u64, "unchanged line", "unchanged lines");
+    let note = (!folded.is_empty()).then(|| view! { <p class="quiet footnote">{label}</p> });
+    view! { {start} {note} {end} }.into_any()
+}
+
+/// The same part of the three versions.
+fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut [usize; 3]) -> AnyView {
+    let cell = |index: usize| {
+        let is_changed = index > 0 && versions[index] != versions[0];
+        let (class, sign) = if is_changed { ("diff-line changed", "±") } else { ("diff-line", "") };
+        let line = |text: &String| {
+            numbers[index] += 1;
+            diff_line(class, numbers[index] - 1, sign, text)
+        };
+        let lines = versions[index].iter().map(line).collect_view();
+        view! { <div data-version=VERSIONS[index]>{lines}</div> }
+    };
+    let is_same = versions.iter().all(|lines| *lines == versions[0]);
+    view! { <div class=format!("merge-row mono {class}") class:same=is_same>{[0, 1, 2].map(cell).into_iter().collect_view()}</div> }
+        .into_any()
+}
+
+fn choice_row(index: usize, region: &MergeRegion, choices: RwSignal<Vec<Choice>>) -> AnyView {
+    let option = |label: &'static str, testid: &'static str, text: &RegionText| {
+        let choice = StoredValue::new(Choice { region: region.clone(), text: text.clone() });
+        let is_chosen = move || choice.with_value(|choice| choices.read().contains(choice));
+        let choose = move |_| {
+            let choice = choice.get_value();
+            choices.update(|choices| {
+                choices.retain(|other| other.region != choice.region);
+                choices.push(choice);
+            });
+        };
+        view! {
+            <label>
+                <input type="radio" name=format!("conflict-{index}") data-testid=testid prop:checked=is_chosen on:change=choose/>
+                " " {label}
+            </label>
+        }
+    };
+    view! {
+        <div class="merge-row merge-choice" role="radiogroup" aria-label="Version of these lines">
+            <span class="soft">"Both changed"</span>
+            {option("Use theirs", "use-theirs", &region.theirs)}
+            {option("Use yours", "use-yours", &region.yours)}
+        </div>
+    }
+    .into_any()
+}

@@ -1,0 +1,60 @@
+//! The dialog that exports a znode with everything below it.
+
+use leptos::prelude::*;
+use zooscope_protocol::view::ChildList;
+use zooscope_protocol::{AuthMode, ChildRange, View, ZnodePath};
+
+use crate::components::{CopyButton, dialog_head, dynamic, modal, path_text, shell_quote};
+use crate::format::format_size;
+use crate::router::Router;
+use crate::state::{CurrentUser, use_view};
+use crate::{api, text};
+
+/// Same as on the server.
+const MAX_DEFAULT_ACLS: u64 = 10_000;
+
+pub(super) fn export_button(path: ZnodePath) -> impl IntoView {
+    let open = RwSignal::new(false);
+    let dialog = move || open.get().then(|| untrack(|| export_dialog(&path, move || open.set(false))));
+    view! {
+        <button type="button" class="button small" data-testid="export" on:click=move |_| open.set(true)>
+            "Export…"
+        </button>
+        {dynamic(dialog)}
+    }
+}
+
+pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static) -> AnyView {
+    let router = expect_context::<Router>();
+    let user = expect_context::<CurrentUser>();
+    let subscribed_path = path.clone();
+    let view = use_view(move || {
+        Some((router.cluster(), View::Children(ChildRange::first(subscribed_path.clone(), 1))))
+    });
+    let size = move || {
+        view.read(|list: &ChildList| {
+            let znodes = list.descendants + 1;
+            let acls = if znodes > MAX_DEFAULT_ACLS { "without their ACLs" } else { "with their ACLs" };
+            format!("{}, {}, {acls}", text::many(znodes, "znode", "znodes"), format_size(list.subtree_bytes))
+        })
+    };
+    let url = api::export_url(&router.cluster(), path.as_str());
+    let origin = window().location().origin().unwrap_or_default();
+    let has_tokens = user.session().is_some_and(|session| session.mode != AuthMode::None);
+    let token = if has_tokens { "-H \"Authorization: Bearer $TOKEN\" " } else { "" };
+    let command = format!("curl -fsSOJ {token}{}", shell_quote(&format!("{origin}{url}")));
+    let title = view! { <h2><span>"Export"</span> <span class="mono">{path_text(path.as_str())}</span></h2> };
+    let content = view! {
+        <div class="card sheet-form plain">
+            {dialog_head(title, close)}
+            <p class="soft">{dynamic(size)}</p>
+            <p class="soft">"The file is compressed with gzip and has a line of JSON for each znode."</p>
+            <div class="sheet-actions">
+                <a class="button solid" href=url download="" data-testid="export-download">"Download"</a>
+            </div>
+            <p class="soft">"Run this command for regular backups:"</p>
+            <p><code>{command.clone()}</code> <CopyButton value=command what="command"/></p>
+        </div>
+    };
+    modal("ask", "Export", "export-dialog", close, content)
+}

@@ -1,0 +1,154 @@
+//! The earlier values of a znode, as changes from one to the next.
+
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::action::SetData;
+use zooscope_protocol::api::ZnodeValue;
+use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
+
+use crate::api::{self, ApiError};
+use crate::components::{RESTORE_VALUE, action_button, data_diff, dynamic, elapsed, section};
+use crate::format::truncated_text;
+use crate::router::Router;
+use crate::state::node_identity;
+use crate::text;
+
+/// More would slow down the page.
+const MAX_CHANGES: usize = 50;
+const SELECTED_ID: &str = "selected-change";
+
+/// Shown if the console has seen a change, or if an event was opened. `change` in the URL is the `previous_zxid` of the event.
+pub(super) fn values_section(
+    path: ZnodePath,
+    fetched: RwSignal<Option<Result<Node, ApiError>>>,
+    is_deleted: Signal<bool>,
+) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let selected = Memo::new(move |_| router.query("change").parse::<Zxid>().ok());
+    let values = RwSignal::new(None::<Result<Vec<ZnodeValue>, ApiError>>);
+    Effect::new(move || {
+        let exists = fetched.with(|fetched| matches!(fetched, Some(Ok(_))));
+        let is_needed = exists || (is_deleted.get() && selected.get().is_some());
+        let (Some(route), path) = (router.route_untracked().filter(|_| is_needed), path.clone()) else {
+            return;
+        };
+        spawn_local(async move {
+            let _ = values.try_set(Some(api::earlier_values(&route.cluster, &path).await));
+        });
+    });
+    // Scroll only once, because the changes are rendered again when the znode changes.
+    Effect::new(move |shown: Option<Option<Zxid>>| {
+        let selected = selected.get().filter(|_| values.with(Option::is_some));
+        if selected.is_some() && selected != shown.flatten() {
+            request_animation_frame(|| {
+                if let Some(change) = document().get_element_by_id(SELECTED_ID) {
+                    change.scroll_into_view();
+                }
+            });
+        }
+        selected
+    });
+    let content = move || {
+        let node = fetched.with(|fetched| fetched.as_ref()?.as_ref().ok().cloned());
+        let node = node.filter(|_| !is_deleted.get());
+        let selected = selected.get();
+        if node.is_none() && selected.is_none() {
+            return None;
+        }
+        changes(node, values.get()?, selected)
+    };
+    dynamic(content)
+}
+
+fn changes(
+    node: Option<Node>,
+    values: Result<Vec<ZnodeValue>, ApiError>,
+    selected: Option<Zxid>,
+) -> Option<AnyView> {
+    let (earlier, error) = match values {
+        Ok(earlier) => (earlier, None),
+        Err(error) => (Vec::new(), Some(error)),
+    };
+    let all: Vec<ZnodeValue> = node.as_ref().map(current_value).into_iter().chain(earlier).collect();
+    // Each value with the one that it replaced.
+    let is_selected = |pair: &[ZnodeValue]| {
+        selected.is_some_and(|previous_zxid| (pair[1].mzxid..pair[0].mzxid).contains(&previous_zxid))
+    };
+    let is_missing = selected.is_some() && !all.windows(2).any(is_selected);
+    if all.len() < 2 && !is_missing {
+        return None;
+    }
+    let missing = is_missing.then(|| match error {
+        Some(error) if error.code() != Some(RefusalCode::NoNode) => text::as_sentence(&error.message()),
+        _ => text::CHANGE_NOT_KEPT.to_owned(),
+    });
+    let changes = all
+        .windows(2)
+        .enumerate()
+        .filter(|&(index, pair)| index < MAX_CHANGES || is_selected(pair))
+        .map(|(_, pair)| change(node.as_ref(), &pair[1], &pair[0], is_selected(pair)))
+        .collect_view();
+    let has_more = all.len() > MAX_CHANGES + 1;
+    let content = view! {
+        {missing.map(|note| view! { <p class="footnote" role="status" data-testid="change-missing">{note}</p> })}
+        {changes}
+        {has_more.then(|| view! { <p class="quiet footnote">"Older changes are not shown."</p> })}
+    };
+    Some(view! { <div data-testid="earlier-values">{section("Changes", (), content)}</div> }.into_any())
+}
+
+fn current_value(node: &Node) -> ZnodeValue {
+    ZnodeValue {
+        version: node.stat.version,
+        mzxid: node.stat.mzxid,
+        modified: node.stat.mtime,
+        data: node.data.clone(),
+        complete: !node.truncated,
+    }
+}
+
+/// The values of a deleted znode cannot be restored.
+fn change(node: Option<&Node>, before: &ZnodeValue, after: &ZnodeValue, is_selected: bool) -> AnyView {
+    let missed = text::missed_versions(before.version, after.version);
+    let (version, modified) = (after.version, after.modified);
+    let opened = RwSignal::new(is_selected);
+    let restore = node.map(|node| restore_button(node, before));
+    let incomplete = (!before.complete || !after.complete).then_some(text::INCOMPLETE_VALUE);
+    let [before, after] = comparable_data(before, after);
+    let difference = move || opened.get().then(|| data_diff(&before, &after));
+    view! {
+        <details class="fold" id=is_selected.then_some(SELECTED_ID) open=is_selected on:toggle=move |_| opened.set(true)>
+            <summary>{format!("Version {version}")} " " <span class="quiet">{elapsed(move || Some(modified))}</span></summary>
+            {dynamic(difference)}
+            {incomplete.map(|note| view! { <p class="quiet footnote">{note}</p> })}
+            {missed.map(|note| view! { <p class="quiet footnote">{note}</p> })}
+            {restore}
+        </details>
+    }
+    .into_any()
+}
+
+/// The same part of both values, if one of them is incomplete.
+fn comparable_data(before: &ZnodeValue, after: &ZnodeValue) -> [Vec<u8>; 2] {
+    let incomplete = [before, after].into_iter().filter(|value| !value.complete);
+    let known = incomplete.map(|value| value.data.0.len()).min();
+    [before, after].map(|value| {
+        let data = &value.data.0;
+        let Some(known) = known else { return data.clone() };
+        let data = &data[..data.len().min(known)];
+        truncated_text(data).map_or(data, str::as_bytes).to_vec()
+    })
+}
+
+/// Writes the value again, as a new version.
+fn restore_button(node: &Node, value: &ZnodeValue) -> impl IntoView + use<> {
+    let seen = node_identity(node);
+    let (path, data, complete) = (node.path.clone(), value.data.clone(), value.complete);
+    let subject = path.clone();
+    let znode = move || Some(path.clone());
+    let disabled_reason = move || (!complete).then(|| text::INCOMPLETE_VALUE.to_owned());
+    action_button(RESTORE_VALUE, znode.clone(), znode, disabled_reason, move |reviews, cluster| {
+        let action = Action::SetData(SetData { target: seen.target(), data: data.clone() });
+        reviews.open_review(cluster, &subject, action, Some(seen.clone()));
+    })
+}

@@ -1,0 +1,131 @@
+//! The filter of the items, and the bar with actions for the selected ones.
+
+use leptos::prelude::*;
+use zooscope_protocol::Item;
+use zooscope_protocol::action::{Due, ReturnPosition};
+use zooscope_protocol::bulk::{BulkAction, BulkRequest, QueueFilter, SelectedItems, Selection};
+
+use crate::components::{dynamic, guarded_button};
+use crate::format::format_number;
+use crate::pages::queue::context::QueueContext;
+use crate::router::Router;
+use crate::state::{BulkJobs, BulkReview, BulkSheet};
+
+pub(crate) const FILTER_KEY: &str = "has";
+
+pub(crate) fn filter_text(router: Router) -> String {
+    router.query(FILTER_KEY).trim().to_owned()
+}
+
+/// Must match the server's filter. `text` is in lower case.
+pub(crate) fn item_matches(item: &Item, text: &str) -> bool {
+    let has = |value: &str| value.to_lowercase().contains(text);
+    text.is_empty()
+        || has(&item.name)
+        || has(&String::from_utf8_lossy(&item.preview.0))
+        || item
+            .dead_letter_origin
+            .as_ref()
+            .is_some_and(|letter| has(&letter.reason) || has(letter.origin.as_str()))
+}
+
+pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let selection = context.selection;
+    let filtered = Memo::new(move |_| !filter_text(router).is_empty());
+    let shown = Memo::new(move |_| selection.count() > 0 || selection.is_all_selected() || filtered.get());
+    let label = move || match (selection.is_all_selected(), filtered.get()) {
+        (true, true) => "All matching items selected".to_owned(),
+        (true, false) => "All items selected".to_owned(),
+        (false, _) => format!("{} selected", format_number(selection.count() as u64)),
+    };
+    let has_selection = Memo::new(move |_| selection.is_all_selected() || selection.count() > 0);
+    let select_all_button = move || {
+        (!selection.is_all_selected()).then(|| {
+            let label = if filtered.get() { "Select all matching items" } else { "Select all items" };
+            view! {
+                <button type="button" class="link" data-testid="bulk-all" on:click=move |_| selection.select_all()>
+                    {label}
+                </button>
+            }
+        })
+    };
+    // Keep the buttons while the numbers of the queue change.
+    let (is_dead_letter_queue, supports_delays) =
+        (Memo::new(move |_| context.is_dead_letter_queue()), Memo::new(move |_| context.supports_delays()));
+    // Clear the selection when the bulk action has started.
+    let bulk_jobs = expect_context::<BulkJobs>();
+    Effect::new(move |was_reviewing: Option<bool>| {
+        let (is_reviewing, is_running) = bulk_jobs.open.with(|open| match open {
+            Some(BulkSheet::Review(_)) => (true, false),
+            Some(BulkSheet::Job(_)) => (false, true),
+            None => (false, false),
+        });
+        if is_running && was_reviewing == Some(true) {
+            selection.clear();
+        }
+        is_reviewing
+    });
+    let buttons = move || {
+        let button = |texts, action| bulk_button(context, texts, action);
+        if is_dead_letter_queue.get() {
+            return view! {
+                {button(["bulk-replay", "replay", "Put back…"], BulkAction::Replay {})}
+                {button(["bulk-delete", "delete", "Delete…"], BulkAction::Delete {})}
+            }
+            .into_any();
+        }
+        let tail = BulkAction::Requeue { priority: None, not_before: None };
+        let now = BulkAction::Requeue { priority: None, not_before: Some(Due::Now) };
+        let back = BulkAction::GiveBack { to: ReturnPosition::Same, force: false };
+        view! {
+            {button(["bulk-requeue", "requeue", "Requeue…"], tail)}
+            {supports_delays.get().then(|| button(["bulk-now", "requeue", "Make available now…"], now))}
+            {button(["bulk-give_back", "give_back", "Return…"], back)}
+            {button(["bulk-dead_letter", "dead_letter", "Set aside…"], BulkAction::DeadLetter {})}
+            {button(["bulk-delete", "delete", "Delete…"], BulkAction::Delete {})}
+        }
+        .into_any()
+    };
+    let bar = move || {
+        shown.get().then(|| {
+            view! {
+                <div class="bulk-bar" role="toolbar" aria-label="Actions on the selected items" data-testid="bulk-bar">
+                    <span class="strong num" aria-live="polite" data-testid="bulk-count">{dynamic(label)}</span>
+                    {dynamic(select_all_button)}
+                    {dynamic(move || has_selection.get().then(|| view! {
+                        <button type="button" class="link" data-testid="bulk-clear" on:click=move |_| selection.clear()>
+                            "Clear selection"
+                        </button>
+                    }))}
+                    <span class="spacer"></span>
+                    {dynamic(move || has_selection.get().then(buttons))}
+                </div>
+            }
+        })
+    };
+    dynamic(bar)
+}
+
+fn bulk_button(
+    context: QueueContext,
+    [testid, permission, label]: [&'static str; 3],
+    action: BulkAction,
+) -> impl IntoView {
+    let (bulk_jobs, router) = (expect_context::<BulkJobs>(), expect_context::<Router>());
+    let press = move || {
+        let Some(route) = router.route_untracked() else { return };
+        let queue = context.path.get_value();
+        let select = if untrack(|| context.selection.is_all_selected()) {
+            let q = Some(untrack(|| filter_text(router))).filter(|q| !q.is_empty());
+            // Only taken items can be returned.
+            let taken = matches!(action, BulkAction::GiveBack { .. }).then_some(true);
+            Selection::Queue(QueueFilter { queue: queue.clone(), q, taken })
+        } else {
+            Selection::Items(SelectedItems { targets: context.selection.targets() })
+        };
+        let request = BulkRequest { action: action.clone(), select };
+        bulk_jobs.review(BulkReview { cluster: route.cluster, queue, request });
+    };
+    guarded_button(testid, label, move || context.action_disabled_reason(permission), press)
+}

@@ -1,0 +1,187 @@
+//! Shared state of the queue page.
+
+use std::collections::{BTreeMap, HashSet};
+
+use leptos::prelude::*;
+use zooscope_protocol::view::QueueDetail;
+use zooscope_protocol::{Item, Queue, QueueKind, Target, ZnodePath};
+
+use crate::router::Router;
+use crate::state::{ClusterState, Permissions, ViewHandle, item_identity};
+
+#[derive(Clone, Copy)]
+pub(crate) struct QueueContext {
+    pub(crate) view: ViewHandle,
+    pub(crate) queue: Memo<Option<Queue>>,
+    pub(crate) path: StoredValue<ZnodePath>,
+    pub(crate) disabled_reason: Memo<Option<String>>,
+    pub(crate) menu_item: RwSignal<Option<String>>,
+    pub(crate) put_dialog_open: RwSignal<bool>,
+    pub(crate) selection: ItemSelection,
+    cluster: ClusterState,
+    permissions: Permissions,
+    router: Router,
+}
+
+impl QueueContext {
+    pub(crate) fn new(
+        view: ViewHandle,
+        path: ZnodePath,
+        queue: Memo<Option<Queue>>,
+        disabled_reason: Memo<Option<String>>,
+    ) -> Self {
+        Self {
+            view,
+            queue,
+            path: StoredValue::new(path),
+            disabled_reason,
+            menu_item: RwSignal::new(None),
+            put_dialog_open: RwSignal::new(false),
+            selection: ItemSelection::default(),
+            cluster: expect_context(),
+            permissions: expect_context(),
+            router: expect_context(),
+        }
+    }
+
+    pub(crate) fn item(self, name: &str) -> Option<Item> {
+        let find = |detail: &QueueDetail| detail.items.iter().find(|item| item.name == name).cloned();
+        self.view.read(find).flatten()
+    }
+
+    /// Items that keep returning can be changed while a consumer has them, even under another znode: the server
+    /// follows them.
+    pub(crate) fn actionable_item(self, item: Memo<Option<Item>>) -> Memo<Option<Item>> {
+        let is_returning = move |name: Option<&str>| {
+            self.queue.with(|queue| {
+                let findings = queue.iter().flat_map(|queue| &queue.findings);
+                let mut members = findings
+                    .filter(|finding| finding.code == "poison_loop")
+                    .flat_map(|finding| &finding.members);
+                members.any(|member| name.is_none_or(|name| member.name() == name))
+            })
+        };
+        Memo::new(move |before: Option<&Option<Item>>| match item.get() {
+            Some(item) if is_returning(Some(&item.name)) => Some(Item { taken_by: None, ..item }),
+            Some(item) => Some(item),
+            None => before.cloned().flatten().filter(|_| is_returning(None)),
+        })
+    }
+
+    pub(crate) fn visible_items(self, keys: Memo<Vec<String>>) -> Vec<Item> {
+        let names: HashSet<String> = keys.with(|keys| keys.iter().cloned().collect());
+        let visible = |detail: &QueueDetail| {
+            detail.items.iter().filter(|item| names.contains(&item.name)).cloned().collect()
+        };
+        self.view.read(visible).unwrap_or_default()
+    }
+
+    pub(crate) fn is_dead_letter_queue(self) -> bool {
+        self.queue.read().as_ref().is_some_and(|queue| queue.kind == QueueKind::DeadLetter)
+    }
+
+    pub(crate) fn supports_priorities(self) -> bool {
+        let by_kind =
+            |queue: &Queue| queue.kind == QueueKind::Priority || queue.recipe.to_string().contains("kazoo");
+        let by_items = |detail: &QueueDetail| detail.items.iter().any(|item| item.priority.is_some());
+        self.queue.read().as_ref().is_some_and(by_kind) || self.view.read(by_items) == Some(true)
+    }
+
+    pub(crate) fn supports_delays(self) -> bool {
+        self.queue.read().as_ref().is_some_and(|queue| queue.kind == QueueKind::Delay)
+    }
+
+    pub(crate) fn action_disabled_reason(self, permission: &str) -> Option<String> {
+        let permission_missing = || {
+            let path = self.path.with_value(ToString::to_string);
+            self.permissions.disabled_reason(&self.router.cluster(), &path, permission)
+        };
+        self.cluster.disabled_reason.get().or_else(permission_missing).or_else(|| self.disabled_reason.get())
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ItemSelection {
+    selected: RwSignal<BTreeMap<String, Target>>,
+    /// Whether all items that match the filter are selected. Then `selected` is empty.
+    all: RwSignal<bool>,
+    /// The start of a range selection.
+    anchor: StoredValue<Option<String>>,
+}
+
+impl ItemSelection {
+    pub(crate) fn is_selected(self, name: &str) -> bool {
+        self.all.get() || self.selected.read().contains_key(name)
+    }
+
+    pub(crate) fn count(self) -> usize {
+        self.selected.with(BTreeMap::len)
+    }
+
+    pub(crate) fn targets(self) -> Vec<Target> {
+        self.selected.read_untracked().values().cloned().collect()
+    }
+
+    pub(crate) fn is_all_selected(self) -> bool {
+        self.all.get()
+    }
+
+    pub(crate) fn select_all(self) {
+        self.clear();
+        self.all.set(true);
+    }
+
+    /// Returns whether all were selected.
+    fn deselect_all(self) -> bool {
+        let was_all = self.all.get_untracked();
+        if was_all {
+            self.all.set(false);
+        }
+        was_all
+    }
+
+    pub(crate) fn clear(self) {
+        self.all.set(false);
+        self.selected.update(BTreeMap::clear);
+        self.anchor.set_value(None);
+    }
+
+    /// With `range`, selects everything from the last selected item.
+    pub(crate) fn toggle(self, name: &str, range: bool, order: &[Item]) {
+        if self.deselect_all() {
+            return;
+        }
+        let position = |wanted: &str| order.iter().position(|item| item.name == wanted);
+        let from = self.anchor.with_value(|anchor| anchor.as_deref().and_then(position)).filter(|_| range);
+        let Some(to) = position(name) else {
+            self.selected.update(|selected| drop(selected.remove(name)));
+            return;
+        };
+        self.anchor.set_value(Some(name.to_owned()));
+        self.selected.update(|selected| match from {
+            Some(from) => {
+                for item in &order[from.min(to)..=from.max(to)] {
+                    selected.insert(item.name.clone(), item_identity(item).target());
+                }
+            }
+            None => {
+                if selected.remove(name).is_none() {
+                    selected.insert(name.to_owned(), item_identity(&order[to]).target());
+                }
+            }
+        });
+    }
+
+    pub(crate) fn toggle_all(self, order: &[Item]) {
+        if self.deselect_all() {
+            return;
+        }
+        self.selected.update(|selected| {
+            if order.iter().all(|item| selected.contains_key(&item.name)) {
+                selected.clear();
+            } else {
+                selected.extend(order.iter().map(|item| (item.name.clone(), item_identity(item).target())));
+            }
+        });
+    }
+}

@@ -1,0 +1,425 @@
+//! The form that declares a recipe. The server shows what it would detect while the user types.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::Declaration;
+use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
+
+use crate::components::{CopyButton, dynamic, level_mark, path_text, protection_note};
+use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
+use crate::router::{Page, Route, Router};
+use crate::state::{ClusterState, Toasts, global_disabled_reason};
+use crate::{api, text};
+
+/// Delay after the last keystroke.
+const TYPING_DELAY: Duration = Duration::from_millis(300);
+
+#[derive(Clone, Copy)]
+pub(crate) struct RecipeForm {
+    name: RwSignal<String>,
+    path: RwSignal<String>,
+    kind: RwSignal<DeclaredKind>,
+    members: RwSignal<String>,
+    readers: RwSignal<String>,
+    capacity: RwSignal<String>,
+    /// The pointer of `Json` is in its own field.
+    identity: RwSignal<IdentityDecoder>,
+    pointer: RwSignal<String>,
+    persistent: RwSignal<bool>,
+    unique: RwSignal<bool>,
+    /// The saved recipe that is being edited.
+    edited_name: RwSignal<Option<String>>,
+    first: NodeRef<leptos::html::Input>,
+}
+
+impl RecipeForm {
+    pub(crate) fn new() -> Self {
+        Self {
+            name: RwSignal::default(),
+            path: RwSignal::default(),
+            kind: RwSignal::new(DeclaredKind::Mutex),
+            members: RwSignal::default(),
+            readers: RwSignal::default(),
+            capacity: RwSignal::default(),
+            identity: RwSignal::default(),
+            pointer: RwSignal::default(),
+            persistent: RwSignal::new(false),
+            unique: RwSignal::new(false),
+            edited_name: RwSignal::new(None),
+            first: NodeRef::new(),
+        }
+    }
+
+    pub(crate) fn edited_name(self) -> Option<String> {
+        self.edited_name.get()
+    }
+
+    pub(crate) fn is_editing(self, name: &str) -> bool {
+        self.edited_name.read_untracked().as_deref() == Some(name)
+    }
+
+    pub(crate) fn edit(self, declaration: &Declaration) {
+        self.fill(declaration);
+        self.edited_name.set(Some(declaration.name.clone()));
+        if let Some(first) = self.first.get_untracked() {
+            let _ = first.focus();
+        }
+    }
+
+    pub(crate) fn prefill(self, route: &Route) {
+        for (key, field) in [("name", self.name), ("path", self.path), ("members", self.members)] {
+            if let Some(value) = route.get(key) {
+                field.set(value.to_owned());
+            }
+        }
+        let kind = text::DECLARED_KINDS.iter().find(|(_, name, _)| route.get("kind") == Some(*name));
+        if let Some((kind, ..)) = kind {
+            self.kind.set(*kind);
+        }
+    }
+
+    pub(crate) fn clear(self) {
+        for field in [self.name, self.path, self.members, self.readers, self.capacity, self.pointer] {
+            field.set(String::new());
+        }
+        self.kind.set(DeclaredKind::Mutex);
+        self.identity.set(IdentityDecoder::Utf8);
+        self.persistent.set(false);
+        self.unique.set(false);
+        self.edited_name.set(None);
+    }
+
+    fn fill(self, declaration: &Declaration) {
+        let (identity, pointer) = match declaration.identity.clone() {
+            IdentityDecoder::Json(pointer) => (IdentityDecoder::Json(String::new()), pointer),
+            other => (other, String::new()),
+        };
+        self.name.set(declaration.name.clone());
+        self.path.set(declaration.path.clone());
+        self.kind.set(declaration.kind);
+        self.members.set(declaration.members.clone());
+        self.readers.set(declaration.readers.clone().unwrap_or_default());
+        self.capacity.set(declaration.capacity.map(|capacity| capacity.to_string()).unwrap_or_default());
+        self.identity.set(identity);
+        self.pointer.set(pointer);
+        self.persistent.set(declaration.persistent);
+        self.unique.set(declaration.unique_names);
+    }
+
+    /// `None` while a required field is empty. Tracks.
+    fn declaration(self) -> Option<Declaration> {
+        let kind = self.kind.get();
+        let typed =
+            |field: RwSignal<String>| Some(field.get().trim().to_owned()).filter(|text| !text.is_empty());
+        let is_queue = matches!(kind, DeclaredKind::Queue | DeclaredKind::PriorityQueue);
+        Some(Declaration {
+            name: typed(self.name)?,
+            path: typed(self.path)?,
+            kind,
+            members: typed(self.members)?,
+            readers: typed(self.readers).filter(|_| kind == DeclaredKind::ReadWrite),
+            persistent: self.persistent.get() && !is_queue,
+            // The server reports invalid numbers.
+            capacity: typed(self.capacity)
+                .filter(|_| kind == DeclaredKind::Semaphore)
+                .map(|digits| digits.parse().unwrap_or(0)),
+            identity: match self.identity.get() {
+                IdentityDecoder::Json(_) => IdentityDecoder::Json(self.pointer.get().trim().to_owned()),
+                other => other,
+            },
+            unique_names: self.unique.get(),
+        })
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum TrialState {
+    Incomplete,
+    /// With the previous result, which stays visible.
+    Loading(Option<Box<RecipeTrial>>),
+    Found(Box<RecipeTrial>),
+    Refused(String),
+}
+
+/// `taken` has the existing names, each with whether it was saved in the console.
+pub(crate) fn recipe_form(
+    form: RecipeForm,
+    existing_names: Memo<Vec<(String, bool)>>,
+    on_saved: impl Fn() + Copy + Send + Sync + 'static,
+) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let declaration = Memo::new(move |_| form.declaration());
+    let state = RwSignal::new(TrialState::Incomplete);
+    let request_number = StoredValue::new(0_u32);
+    Effect::new(move || {
+        let (declaration, cluster) = (declaration.get(), router.cluster());
+        let own_number = request_number.try_update_value(|request_number| {
+            *request_number = request_number.wrapping_add(1);
+            *request_number
+        });
+        let Some(declaration) = declaration else {
+            state.set(TrialState::Incomplete);
+            return;
+        };
+        state.update(|state| {
+            let before = match std::mem::replace(state, TrialState::Incomplete) {
+                TrialState::Found(trial) => Some(trial),
+                TrialState::Loading(before) => before,
+                TrialState::Incomplete | TrialState::Refused(_) => None,
+            };
+            *state = TrialState::Loading(before);
+        });
+        // Send only the last version, and ignore outdated responses.
+        let is_last = move || request_number.try_get_value() == own_number;
+        let try_recipe = move || {
+            if !is_last() {
+                return;
+            }
+            spawn_local(async move {
+                let response = api::try_recipe(&cluster, &declaration).await;
+                if is_last() {
+                    let _ = state.try_set(match response {
+                        Ok(trial) => TrialState::Found(Box::new(trial)),
+                        Err(error) => TrialState::Refused(error.message()),
+                    });
+                }
+            });
+        };
+        set_timeout(try_recipe, TYPING_DELAY);
+    });
+    view! {
+        <div class="trial">
+            {form_fields(form)}
+            <div class="trial-answer" aria-live="polite" data-testid="trial">
+                {dynamic(move || trial_result(&state.get()))}
+                {save_button(form, declaration, state, existing_names, on_saved)}
+            </div>
+        </div>
+    }
+}
+
+fn form_fields(form: RecipeForm) -> impl IntoView {
+    let input = move |label: &'static str,
+                      hint: &'static str,
+                      help: Option<Signal<&'static str>>,
+                      field: RwSignal<String>,
+                      testid: &'static str| {
+        let first = if testid == "recipe-name" { form.first } else { NodeRef::new() };
+        view! {
+            <label class="form-field">
+                <span>{label}</span>
+                <input
+                    node_ref=first
+                    class="mono"
+                    type="text"
+                    placeholder=hint
+                    autocomplete="off"
+                    autocapitalize="off"
+                    spellcheck="false"
+                    data-testid=testid
+                    bind:value=field
+                />
+                {help.map(|help| view! { <span class="help">{help}</span> })}
+            </label>
+        }
+    };
+    let checkbox = |label: &'static str, help: Option<&'static str>, field: RwSignal<bool>| {
+        view! {
+            <label class="form-tick">
+                <input type="checkbox" bind:checked=field/>
+                <span>{label} {help.map(|help| view! { <span class="help">{help}</span> })}</span>
+            </label>
+        }
+    };
+    let kind = Memo::new(move |_| form.kind.get());
+    let kind_field = move || match kind.get() {
+        DeclaredKind::ReadWrite => input(
+            "Reader names",
+            "read-.*",
+            Some("Regular expression for members that request a read lock.".into()),
+            form.readers,
+            "recipe-readers",
+        )
+        .into_any(),
+        DeclaredKind::Semaphore => {
+            input("Maximum number of holders", "3", None, form.capacity, "recipe-capacity").into_any()
+        }
+        _ => ().into_any(),
+    };
+    let is_queue =
+        Memo::new(move |_| matches!(kind.get(), DeclaredKind::Queue | DeclaredKind::PriorityQueue));
+    let help = Signal::derive(move || match kind.get() {
+        DeclaredKind::PriorityQueue => text::MEMBERS_PRIORITY_HELP,
+        _ => text::MEMBERS_HELP,
+    });
+    let pointer = move || {
+        matches!(*form.identity.read(), IdentityDecoder::Json(_))
+            .then(|| input("JSON pointer", "/owner/host", None, form.pointer, "recipe-pointer"))
+    };
+    view! {
+        <form class="trial-form" on:submit=|event| event.prevent_default()>
+            {input("Name", "billing-locks", None, form.name, "recipe-name")}
+            {select_field("Type", &text::DECLARED_KINDS, form.kind, "recipe-kind")}
+            {input("Directories", "/app/locks/*", Some("* matches within a segment, ** any number of segments.".into()), form.path, "recipe-path")}
+            {input("Member names", "lock-(?<sequence>\\d{10})", Some(help), form.members, "recipe-members")}
+            {dynamic(kind_field)}
+            {dynamic(move || (!is_queue.get()).then(|| select_field("Client name comes from", &text::IDENTITIES, form.identity, "recipe-identity")))}
+            {dynamic(pointer)}
+            {dynamic(move || (!is_queue.get()).then(|| checkbox("Members are persistent znodes", None, form.persistent)))}
+            {checkbox("Names are never reused", Some(text::UNIQUE_HELP), form.unique)}
+        </form>
+    }
+}
+
+/// Each option has its value, its name in the configuration, and a label.
+pub(crate) fn select_field<T: Clone + PartialEq + Send + Sync + 'static>(
+    label: &'static str,
+    options: &'static [(T, &'static str, &'static str)],
+    field: RwSignal<T>,
+    testid: &'static str,
+) -> impl IntoView {
+    let select = move |event: web_sys::Event| {
+        let chosen = event_target_value(&event);
+        if let Some((value, ..)) = options.iter().find(|(_, name, _)| *name == chosen) {
+            field.set(value.clone());
+        }
+    };
+    let option = |(value, name, label): &'static (T, &'static str, &'static str)| {
+        view! { <option value=*name prop:selected=move || *field.read() == *value>{*label}</option> }
+    };
+    view! {
+        <label class="form-field">
+            <span>{label}</span>
+            <select data-testid=testid on:change=select>{options.iter().map(option).collect_view()}</select>
+        </label>
+    }
+}
+
+fn trial_result(state: &TrialState) -> AnyView {
+    match state {
+        TrialState::Incomplete => view! { <p class="quiet">{text::TRIAL_HINT}</p> }.into_any(),
+        TrialState::Loading(None) => view! { <p class="quiet">"Searching…"</p> }.into_any(),
+        TrialState::Loading(Some(trial)) => view! { <div class="old">{recognised_paths(trial)}</div> }.into_any(),
+        TrialState::Found(trial) => recognised_paths(trial).into_any(),
+        TrialState::Refused(why) => view! {
+            <p class="finding warn" role="alert" data-testid="trial-refused">{level_mark(Level::Warn)} <span class="grow">{why.clone()}</span></p>
+        }
+        .into_any(),
+    }
+}
+
+fn recognised_paths(trial: &RecipeTrial) -> impl IntoView + use<> {
+    let label = text::paths_match(trial.paths, trial.recognised);
+    let rows: Vec<_> = trial.matches.iter().map(match_row).collect();
+    let shown = rows.len();
+    let rest = (trial.paths as usize).saturating_sub(shown);
+    let toml = trial.toml.clone();
+    view! {
+        <p class="trial-count" data-testid="trial-count">{label}</p>
+        {(trial.protected > 0).then(|| view! {
+            <p class="finding warn" data-testid="trial-protected">
+                {level_mark(Level::Warn)} <span class="grow">{text::protected_matches(trial.protected)}</span>
+            </p>
+        })}
+        {(shown > 0).then(|| view! { <ul class="lines matches">{rows}</ul> })}
+        {(shown > 0 && rest > 0).then(|| view! { <p class="quiet footnote">{text::more(rest)}</p> })}
+        <div class="toml-head"><span class="soft">"Configuration for zooscope.toml"</span> <CopyButton value=toml.clone() what="configuration"/></div>
+        <pre class="data" tabindex="0" aria-label="Configuration for zooscope.toml" data-testid="trial-toml">{toml}</pre>
+    }
+}
+
+fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let target = matched.path.to_string();
+    let holders: Vec<String> = matched.holders.iter().map(member_name).collect();
+    let holders = if holders.is_empty() { UNKNOWN.to_owned() } else { holders.join(", ") };
+    let today = matched.today.as_ref().map_or_else(|| "not detected".to_owned(), recipe_summary);
+    view! {
+        <li class="match">
+            <a class="link mono" href=move || router.href(Page::Tree(Some(target.clone())))>{path_text(matched.path.as_str())}</a>
+            <p class="dots soft">
+                <span>{text::trial_members(matched.members, matched.others)}</span>
+                <span><span class="quiet">"Holder "</span> {holders}</span>
+                <span class="num">{text::clients_wait(matched.waiting)}</span>
+                <span><span class="quiet">"Currently "</span> {today}</span>
+            </p>
+            {matched.hands_off.clone().map(protection_note)}
+        </li>
+    }
+}
+
+fn save_button(
+    form: RecipeForm,
+    declaration: Memo<Option<Declaration>>,
+    state: RwSignal<TrialState>,
+    existing_names: Memo<Vec<(String, bool)>>,
+    on_saved: impl Fn() + Copy + Send + Sync + 'static,
+) -> impl IntoView {
+    let cluster = expect_context::<ClusterState>();
+    let toasts = expect_context::<Toasts>();
+    let is_saving = RwSignal::new(false);
+    let permission_missing = global_disabled_reason("declare_recipe");
+    let disabled_reason = Memo::new(move |_| {
+        let name = form.name.get().trim().to_owned();
+        let is_own_name = form.edited_name().is_some_and(|edited| edited == name);
+        let name_taken = existing_names.with(|existing_names| {
+            let (name, is_saved) = existing_names.iter().find(|(existing, _)| *existing == name)?;
+            (!is_own_name).then(|| text::name_taken(name, *is_saved))
+        });
+        let reason = cluster.disabled_reason.get().or_else(permission_missing).or(name_taken);
+        let state_reason = state.with(|state| match state {
+            TrialState::Found(_) => None,
+            TrialState::Incomplete => Some("Complete the form first."),
+            TrialState::Loading(_) => Some("Searching…"),
+            TrialState::Refused(_) => Some("Correct the recipe first."),
+        });
+        reason.or_else(|| state_reason.map(str::to_owned))
+    });
+    let press = move |_| {
+        let Some(declaration) = declaration.get_untracked() else { return };
+        let instead_of = form.edited_name.get_untracked();
+        is_saving.set(true);
+        spawn_local(async move {
+            match api::save_recipe(&declaration, instead_of.as_deref()).await {
+                Ok(()) => {
+                    let verb = if instead_of.is_some() { "Changed" } else { "Saved" };
+                    let name = &declaration.name;
+                    toasts.show_message(
+                        Level::Ok,
+                        format!("{verb} declared.{name}. The tree is being scanned again."),
+                    );
+                    form.clear();
+                    on_saved();
+                }
+                Err(error) => toasts.show_message(Level::Warn, error.message()),
+            }
+            let _ = is_saving.try_set(false);
+        });
+    };
+    view! {
+        <p class="keep">
+            <span title=move || disabled_reason.get()>
+                <button
+                    type="button"
+                    class="button"
+                    data-testid="recipe-keep"
+                    prop:disabled=move || disabled_reason.get().is_some() || is_saving.get()
+                    aria-description=move || disabled_reason.get()
+                    on:click=press
+                >
+                    {dynamic(move || match form.edited_name() {
+                        _ if is_saving.get() => "Saving…",
+                        Some(_) => "Save changes",
+                        None => "Save recipe",
+                    })}
+                </button>
+            </span>
+            {dynamic(move || form.edited_name().map(|_| view! {
+                <button type="button" class="link" on:click=move |_| form.clear()>"Cancel"</button>
+            }))}
+            <span class="quiet">{dynamic(move || disabled_reason.get())}</span>
+        </p>
+    }
+}

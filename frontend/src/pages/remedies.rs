@@ -1,0 +1,190 @@
+//! What can be done about each holder of a lock, safest first, and cures for its findings.
+
+use leptos::prelude::*;
+use zooscope_protocol::remedy::{Remedy, RemedyKind};
+use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::{Finding, Member, ZnodePath};
+
+use crate::components::{
+    CopyButton, countdown, dynamic, finding_item, keyed_rows, latest, path_suffix, prose, remedy_button,
+};
+use crate::format::{UNKNOWN, json_name, member_name};
+use crate::state::ViewHandle;
+use crate::text;
+
+const REMEDY_KINDS: [RemedyKind; 3] = [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release];
+
+pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoView + use<> {
+    let lock = lock.clone();
+    // In the order of the holders above.
+    let paths = Memo::new(move |_| {
+        let holders_with_remedies = |detail: &LockDetail| {
+            let has_remedies =
+                |holder: &&Member| detail.remedies.iter().any(|remedies| remedies.path == holder.path);
+            detail.holders.iter().filter(has_remedies).map(|holder| holder.path.clone()).collect::<Vec<_>>()
+        };
+        view.read(holders_with_remedies).unwrap_or_default()
+    });
+    let without_remedies = Memo::new(move |_| {
+        let count = |detail: &LockDetail| detail.holders.len().saturating_sub(detail.remedies.len());
+        view.read(count).unwrap_or(0)
+    });
+    let has_any = Memo::new(move |_| !paths.read().is_empty());
+    dynamic(move || {
+        let lock = lock.clone();
+        has_any.get().then(|| {
+            view! {
+                <section class="section" data-testid="ladders">
+                    <header class="section-head"><h2>"Options, safest first"</h2></header>
+                    {keyed_rows(move || paths.get(), move |path, index| holder_remedies(view, &lock, path, index.get_untracked() == 0))}
+                    {dynamic(move || (without_remedies.get() > 0).then(|| view! { <p class="quiet footnote">{text::holders_without_remedies(without_remedies.get())}</p> }))}
+                </section>
+            }
+        })
+    })
+}
+
+fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bool) -> AnyView {
+    let holder_path = path.clone();
+    let member = Memo::new(move |_| {
+        let find =
+            |detail: &LockDetail| detail.holders.iter().find(|holder| holder.path == holder_path).cloned();
+        view.read(find).flatten()
+    });
+    let name = latest(move || member.read().as_ref().map(member_name));
+    let holder_path = path.clone();
+    let remedy = move |kind: RemedyKind| {
+        let holder_path = holder_path.clone();
+        let remedy = Memo::new(move |_| {
+            let find = |detail: &LockDetail| {
+                let remedies = detail.remedies.iter().find(|remedies| remedies.path == holder_path)?;
+                remedies.remedies.iter().find(|remedy| remedy.kind == kind).cloned()
+            };
+            view.read(find).flatten()
+        });
+        remedy_row(lock, kind, remedy, member)
+    };
+    let rows: Vec<_> = REMEDY_KINDS.into_iter().map(remedy).collect();
+    let path = path.to_string();
+    view! {
+        <details class="holder-remedies" data-testid="ladder" data-path=path.clone() open=open>
+            <summary title=path.clone()>
+                <span class="strong">{move || name.get()}</span>
+                <span class="mono soft">{path_suffix(&path)}</span>
+            </summary>
+            <ol class="remedies" aria-label=move || format!("Options for {}, safest first", name.get().unwrap_or_default())>{rows}</ol>
+        </details>
+    }
+    .into_any()
+}
+
+fn remedy_row(
+    lock: &ZnodePath,
+    kind: RemedyKind,
+    remedy: Memo<Option<Remedy>>,
+    member: Memo<Option<Member>>,
+) -> impl IntoView + use<> {
+    let offered = Memo::new(move |_| remedy.read().as_ref().is_some_and(|remedy| remedy.offered));
+    let reason =
+        Memo::new(move |_| remedy.read().as_ref().map(|remedy| remedy.why.clone()).unwrap_or_default());
+    let not_offered_chip =
+        move || (!offered.get()).then(|| view! { <span class="chip">"not available"</span> });
+    let facts =
+        (kind == RemedyKind::Stop).then(|| dynamic(move || offered.get().then(|| client_facts(remedy))));
+    view! {
+        <li class="remedy" class:refused=move || !offered.get() data-testid="rung" data-deed=json_name(&kind) data-offered=move || offered.get().to_string()>
+            <div class="remedy-text">
+                <p><span class="strong">{text::remedy_title(kind)}</span> " " {dynamic(not_offered_chip)}</p>
+                <p class="soft">{dynamic(move || reason.with(|reason| prose(&text::as_sentence(reason))))}</p>
+                {facts}
+            </div>
+            {remedy_button(lock, kind, remedy, member)}
+        </li>
+    }
+}
+
+fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
+    let client = Memo::new(move |_| remedy.read().as_ref()?.client.clone());
+    let server = Memo::new(move |_| remedy.read().as_ref()?.server.clone());
+    let expiry = Memo::new(move |_| remedy.read().as_ref()?.expires);
+    let ephemerals = Memo::new(move |_| remedy.read().as_ref().map_or(0, |remedy| remedy.ephemerals));
+    let client_address = move || match client.get() {
+        Some(client) => view! {
+            <span data-testid="rung-client">{client.clone()}</span> " "
+            <CopyButton value=client what="address"/>
+        }
+        .into_any(),
+        None => UNKNOWN.into_any(),
+    };
+    let expiry = move || {
+        let expiry = expiry.get()?;
+        Some(view! { <dt>"Session ends in"</dt><dd data-testid="rung-ends">{countdown(expiry)}</dd> })
+    };
+    view! {
+        <dl class="facts remedy-facts">
+            <dt>"Client"</dt>
+            <dd class="mono">{dynamic(client_address)}</dd>
+            <dt>"Connected to"</dt>
+            <dd class="mono">{dynamic(move || server.get().unwrap_or_else(|| UNKNOWN.to_owned()))}</dd>
+            {dynamic(expiry)}
+            <dt>"Also deleted"</dt>
+            <dd>{dynamic(move || text::many(u64::from(ephemerals.get()), "ephemeral znode", "ephemeral znodes"))}</dd>
+        </dl>
+    }
+}
+
+pub(crate) fn findings_with_cures(
+    view: ViewHandle,
+    lock: &ZnodePath,
+    findings: Memo<Vec<Finding>>,
+) -> impl IntoView + use<> {
+    let cures = Memo::new(move |_| view.read(|detail: &LockDetail| detail.cures.clone()).unwrap_or_default());
+    let lock = lock.clone();
+    dynamic(move || {
+        let mut remaining = cures.get();
+        let cure_row = |remedy: Remedy| cure_row(view, &lock, remedy);
+        let finding_with_cures = |finding: &Finding| {
+            let cures = remaining.extract_if(.., |remedy| cures_finding(remedy, finding));
+            finding_item(finding, cures.map(cure_row).collect_view())
+        };
+        let rows: Vec<_> = findings.read().iter().map(finding_with_cures).collect();
+        view! {
+            {(!rows.is_empty()).then(|| view! { <ul class="findings">{rows}</ul> })}
+            {remaining.into_iter().map(cure_row).collect_view()}
+        }
+    })
+}
+
+/// Whether the cure deletes a znode that the finding mentions.
+fn cures_finding(remedy: &Remedy, finding: &Finding) -> bool {
+    remedy.target.as_ref().is_some_and(|target| finding.members.contains(&target.path))
+}
+
+fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
+    let target = remedy.target.as_ref().map(|target| target.path.clone());
+    let member = Memo::new(move |_| {
+        let find = |detail: &LockDetail| {
+            let mut members = detail.waiters.iter().chain(&detail.holders);
+            members.find(|member| Some(&member.path) == target.as_ref()).cloned()
+        };
+        view.read(find).flatten()
+    });
+    let title = if remedy.offered { "Repair" } else { "Cannot be repaired now" };
+    let (reason, offered) = (remedy.why.clone(), remedy.offered);
+    let description = remedy
+        .target
+        .as_ref()
+        .map(|target| format!("Deletes only the znode `{}`. Its owner holds no lock.", target.path.name()));
+    let remedy = Memo::new(move |_| Some(remedy.clone()));
+    view! {
+        <div class="remedy cure" class:refused=!offered data-testid="cure" data-offered=offered.to_string()>
+            <div class="remedy-text">
+                <p class="strong">{title}</p>
+                {description.map(|description| view! { <p>{prose(&description)}</p> })}
+                <p class="soft">{prose(&text::as_sentence(&reason))}</p>
+            </div>
+            {remedy_button(lock, RemedyKind::Cure, remedy, member)}
+        </div>
+    }
+    .into_any()
+}

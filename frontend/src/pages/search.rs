@@ -1,0 +1,192 @@
+//! The search for znodes by name, data and other properties.
+
+use std::sync::Arc;
+
+use leptos::prelude::*;
+use zooscope_protocol::search::{Excerpt, SearchMatch};
+
+use crate::components::{
+    FilterField, Icon, ListHandle, ListKind, dynamic, elapsed, empty_state, focus_next_row, path_text,
+    skeleton, slice_rows, virtual_rows,
+};
+use crate::format::format_size;
+use crate::pages::list::{Column, cells, column_titles, row_attributes};
+use crate::router::{Page, Router};
+use crate::state::ZnodeSearch;
+use crate::text;
+
+/// After as many matches the search pauses.
+const PAGE_SIZE: usize = 100;
+
+const TERMS: [(&str, &str); 13] = [
+    ("timeout", "Name or data contains the word"),
+    ("\"max size\"", "Name or data contains the phrase"),
+    (r"/node-\d+/", "Name or data matches the regular expression"),
+    ("name:lock", "Name contains the word"),
+    ("data:10.0.0.7", "Data contains the word"),
+    ("path:/app/**", "At or below the path"),
+    ("size:>100k", "More than 100 kB of data"),
+    ("children:>1000", "More than 1000 children"),
+    ("below:>10000", "More than 10000 znodes below it"),
+    ("older:30d", "Data last changed more than 30 days ago"),
+    ("newer:1h", "Data changed in the last hour"),
+    ("ephemeral", "Owned by a session"),
+    ("owner:0x…", "Owned by this session"),
+];
+
+const COLUMNS: &[Column<Arc<SearchMatch>>] = &[
+    Column::new("c-path mono", "Path", |found| match_path(&found)),
+    Column::new("c-data mono soft fill", "Data", |found| found.data.as_ref().map(excerpt).into_any()),
+    Column::new("c-size num right quiet", "Size", |found| {
+        format_size(u64::try_from(found.size).unwrap_or(0)).into_any()
+    }),
+    Column::new("c-changed num right quiet", "Changed", |found| {
+        let changed = found.changed;
+        // ZooKeeper's own znodes have no time.
+        let age = (changed.0 > 0).then(|| view! { {elapsed(move || Some(changed))} " ago" });
+        age.into_any()
+    }),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    NoQuery,
+    Searching,
+    NoMatch,
+    Rows,
+}
+
+#[component]
+pub(crate) fn Search() -> impl IntoView {
+    let router = expect_context::<Router>();
+    let search = ZnodeSearch::follow(move || (router.cluster(), router.query("q")), PAGE_SIZE);
+    let found = search.found;
+    let handle = ListHandle::new();
+    let count = Memo::new(move |_| found.with(|found| found.items.len()));
+    let state = Memo::new(move |_| match (count.get(), search.is_running.get()) {
+        (0, true) => State::Searching,
+        (0, false) if found.with(|found| found.searched == 0) => State::NoQuery,
+        (0, false) => State::NoMatch,
+        _ => State::Rows,
+    });
+    let list = move || match state.get() {
+        State::NoQuery => terms(),
+        State::Searching => skeleton(12),
+        State::NoMatch => {
+            let searched = found.with_untracked(text::search_progress);
+            view! { {empty_state(Icon::SEARCH, "No results", searched)} {terms()} }.into_any()
+        }
+        State::Rows => {
+            let kind = ListKind { role: "grid", class: "t-search", label: "Matches", one_line: false };
+            let slice = move |range| found.with(|found| slice_rows(&found.items, range));
+            virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row).into_any()
+        }
+    };
+    let progress = move || {
+        let is_shown = matches!(state.get(), State::Searching | State::Rows);
+        found.with(|found| (is_shown && found.searched > 0).then(|| text::search_progress(found)))
+    };
+    let more = move || {
+        search.can_continue.get().then(|| {
+            view! {
+                <button type="button" class="button" data-testid="search-on" on:click=move |_| search.load_more()>"Search the rest"</button>
+            }
+        })
+    };
+    let truncated = Memo::new(move |_| found.with(|found| found.truncated));
+    // The button stays while the search starts again, so that it keeps the focus.
+    let has_large_znodes = Memo::new(move |_| search.all_data.get() || truncated.get() > 0);
+    let all_data = move || {
+        has_large_znodes.get().then(|| {
+            view! {
+                <button
+                    type="button"
+                    class="button"
+                    class:pressed=move || search.all_data.get()
+                    data-testid="search-all-data"
+                    aria-pressed=move || search.all_data.get().to_string()
+                    on:click=move |_| search.toggle_all_data()
+                >
+                    {dynamic(move || text::search_all_data(truncated.get()))}
+                </button>
+            }
+        })
+    };
+    let error = move || {
+        search.error.get().map(
+            |error| view! { <p class="footnote warn" role="alert" data-testid="search-error">{error}</p> },
+        )
+    };
+    let large_znodes = move || {
+        let partly_searched = Some(truncated.get()).filter(|count| *count > 0).map(text::partly_searched);
+        has_large_znodes
+            .get()
+            .then(|| view! { <p class="footnote">{partly_searched} " " {text::ALL_DATA_LIMITS}</p> })
+    };
+    let handle_arrow = move |event: web_sys::KeyboardEvent| {
+        let is_handled = match event.key().as_str() {
+            "ArrowDown" => focus_next_row(true),
+            "ArrowUp" => focus_next_row(false),
+            _ => false,
+        };
+        if is_handled {
+            event.prevent_default();
+        }
+    };
+    view! {
+        <section class="page" class:scrolls=move || state.get() != State::Rows aria-label="Search" data-testid="search-page" on:keydown=handle_arrow>
+            <header class="page-head search-head">
+                <h1>"Search"</h1>
+                <FilterField hint="Names and data" label="Search names and data of all znodes" focused=true/>
+                <span class="soft num" role="status" data-testid="search-progress">{dynamic(progress)}</span>
+                {dynamic(more)}
+                {dynamic(all_data)}
+            </header>
+            {dynamic(error)}
+            {dynamic(list)}
+            {dynamic(large_znodes)}
+        </section>
+    }
+}
+
+fn terms() -> AnyView {
+    let term = |(term, meaning): (&'static str, &'static str)| view! { <dt><code>{term}</code></dt><dd>{meaning}</dd> };
+    view! {
+        <div class="body search-terms">
+            <dl>{TERMS.map(term)}</dl>
+            <p class="footnote">{text::SEARCH_LIMITS}</p>
+        </div>
+    }
+    .into_any()
+}
+
+fn row(found: SearchMatch, index: Signal<usize>) -> AnyView {
+    let router = expect_context::<Router>();
+    let path = StoredValue::new(found.path.to_string());
+    let open = move || router.open_page(Page::Tree(Some(path.get_value())));
+    view! {
+        <div class="row" {..row_attributes("search-row", index, open)} data-path=path.get_value()>
+            {cells(COLUMNS, Arc::new(found))}
+        </div>
+    }
+    .into_any()
+}
+
+/// The name is highlighted if it matches.
+fn match_path(found: &SearchMatch) -> AnyView {
+    let path = found.path.as_str();
+    let Some(name) = &found.name else { return path_text(path).into_any() };
+    let parent = path.strip_suffix(found.path.name()).unwrap_or_default().to_owned();
+    view! {
+        <span class="path" title=path.to_owned()>
+            <span class="path-head">{parent}</span>
+            <span class="path-tail">{excerpt(name)}</span>
+        </span>
+    }
+    .into_any()
+}
+
+fn excerpt(excerpt: &Excerpt) -> impl IntoView + use<> {
+    let Excerpt { before, matched, after } = excerpt.clone();
+    view! { {before} <mark>{matched}</mark> {after} }
+}

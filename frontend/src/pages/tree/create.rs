@@ -1,0 +1,105 @@
+//! The dialog that creates a znode.
+
+use leptos::html::Input;
+use leptos::prelude::*;
+use zooscope_protocol::action::{Create, CreateMode};
+use zooscope_protocol::{Action, Bytes, ZnodePath};
+
+use super::TreeDialogs;
+use crate::components::{
+    after_dialog_closes, dialog_head, dynamic, focus_field_on_mount, modal, segmented_control,
+};
+use crate::format::parse_duration;
+use crate::lists::join_path;
+use crate::router::Router;
+use crate::state::Reviews;
+
+pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
+    let (router, reviews) = (expect_context::<Router>(), expect_context::<Reviews>());
+    let close = move || dialogs.0.set(None);
+    let (name, data) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
+    let (mode, lifetime) = (RwSignal::new(CreateMode::Persistent), RwSignal::new("1h".to_owned()));
+    let title = view! { <h2>"New znode"</h2> <p class="mono soft">{parent.clone()}</p> };
+    let request = move || {
+        let name = name.read();
+        if name.trim().is_empty() {
+            return Err("Enter a name.".to_owned());
+        }
+        let path = ZnodePath::parse(&join_path(&parent, name.trim())).map_err(|error| error.to_string())?;
+        let mode = match mode.get() {
+            CreateMode::Ttl(_) => {
+                let lifetime = parse_duration(&lifetime.read()).filter(|ms| *ms <= CreateMode::MAX_TTL_MS);
+                CreateMode::Ttl(lifetime.ok_or("Enter a time to live, for example 30m, 12h or 7d.")?)
+            }
+            mode => mode,
+        };
+        Ok(Create { path, data: Bytes(data.read().clone().into_bytes()), mode })
+    };
+    let request = Memo::new(move |_| request());
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if let (Ok(create), Some(route)) = (request.get_untracked(), router.route_untracked()) {
+            close();
+            let path = create.path.clone();
+            after_dialog_closes(move || {
+                reviews.open_review(&route.cluster, &path, Action::Create(create), None);
+            });
+        }
+    };
+    let field = NodeRef::<Input>::new();
+    focus_field_on_mount(field);
+    let modes = vec![
+        (CreateMode::Persistent, "Persistent"),
+        (CreateMode::Sequential, "Sequential"),
+        (CreateMode::Container, "Container"),
+        (CreateMode::Ttl(0), "TTL"),
+    ];
+    let explanation = move || match mode.get() {
+        CreateMode::Persistent => "It exists until it is deleted.",
+        CreateMode::Sequential => "ZooKeeper appends a number to its name.",
+        CreateMode::Container => "ZooKeeper deletes it after its last child.",
+        CreateMode::Ttl(_) => "ZooKeeper deletes it if it has no children and has not changed for this time.",
+    };
+    let lifetime_field = move || {
+        matches!(mode.get(), CreateMode::Ttl(_)).then(|| {
+            view! {
+                <label>
+                    <span>"Time to live"</span>
+                    <input autocomplete="off" data-testid="create-lifetime" bind:value=lifetime/>
+                </label>
+            }
+        })
+    };
+    let content = view! {
+        <form class="card sheet-form plain" on:submit=submit>
+            {dialog_head(title, close)}
+            <label>
+                <span>"Name or relative path"</span>
+                <input
+                    class="mono"
+                    autocomplete="off"
+                    autocapitalize="off"
+                    spellcheck="false"
+                    placeholder="name or a/b"
+                    data-testid="create-name"
+                    node_ref=field
+                    bind:value=name
+                />
+            </label>
+            {segmented_control("Type", modes, move || mode.get(), move |chosen| mode.set(chosen))}
+            <p class="soft">{explanation}</p>
+            {dynamic(lifetime_field)}
+            <label>
+                <span>"Data"</span>
+                <textarea rows="5" class="mono" spellcheck="false" data-testid="create-data" bind:value=data></textarea>
+            </label>
+            <div class="sheet-actions">
+                <button type="submit" class="button solid" data-testid="create-review" prop:disabled=move || request.read().is_err()>
+                    "Review…"
+                </button>
+                <span class="soft" aria-live="polite">{dynamic(move || request.get().err())}</span>
+            </div>
+        </form>
+    };
+    modal("ask", "New znode", "create-dialog", close, content)
+}

@@ -1,0 +1,201 @@
+//! The loaded parts of the open directories.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+
+use leptos::prelude::*;
+use zooscope_protocol::view::ChildList;
+use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::{Child, ChildRange, SubscriptionId, View, ZnodePath};
+
+use crate::lists::{Directory, TreeRows, ancestors, next_window_start, parent_path};
+use crate::state::{Stream, ViewContent};
+
+const WINDOW_SIZE: u32 = 500;
+
+/// The order of all directories, and the filter of one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Listing {
+    pub(super) sort: ChildSort,
+    pub(super) filtered: Option<String>,
+    pub(super) query: String,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct OpenDirectories {
+    stream: Stream,
+    cluster: StoredValue<String>,
+    listing: RwSignal<Listing>,
+    windows: RwSignal<HashMap<String, Window>>,
+}
+
+/// The loaded part of a directory. It stays visible until the next part has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Window {
+    shown: SubscriptionId,
+    next: Option<SubscriptionId>,
+}
+
+impl Listing {
+    fn query_of(&self, path: &str) -> &str {
+        if self.filtered.as_deref() == Some(path) { &self.query } else { "" }
+    }
+}
+
+impl OpenDirectories {
+    pub(super) fn new(cluster: String) -> Self {
+        let directories = Self {
+            stream: expect_context::<Stream>(),
+            cluster: StoredValue::new(cluster),
+            listing: RwSignal::default(),
+            windows: RwSignal::default(),
+        };
+        Effect::new(move || directories.swap_loaded_windows());
+        on_cleanup(move || {
+            let windows = directories.windows.try_get_untracked().unwrap_or_default();
+            windows.into_values().for_each(|window| directories.unsubscribe(window));
+        });
+        directories
+    }
+
+    /// Opens a directory, or loads another part of it.
+    pub(super) fn load(self, path: &str, start: usize, around: Option<&str>) {
+        let Ok(parent) = ZnodePath::parse(path) else { return };
+        let range = self.listing.with_untracked(|listing| ChildRange {
+            query: listing.query_of(path).to_owned(),
+            sort: listing.sort,
+            start: start as u32,
+            around: around.map(str::to_owned),
+            ..ChildRange::first(parent, WINDOW_SIZE)
+        });
+        let next =
+            self.cluster.with_value(|cluster| self.stream.subscribe(cluster, View::Children(range), None));
+        let mut replaced = None;
+        self.windows.update(|windows| match windows.get_mut(path) {
+            Some(window) => replaced = window.next.replace(next),
+            None => drop(windows.insert(path.to_owned(), Window { shown: next, next: None })),
+        });
+        if let Some(replaced) = replaced {
+            self.stream.unsubscribe(replaced);
+        }
+    }
+
+    /// Opens the directories above a znode, each where its part of the path is.
+    pub(super) fn reveal(self, path: &str) {
+        let mut paths = ancestors(path);
+        paths.push(path.to_owned());
+        for (directory, child) in paths.iter().zip(&paths[1..]) {
+            if self.child(child).is_none() {
+                self.load(directory, 0, child.rsplit('/').next());
+            }
+        }
+    }
+
+    pub(super) fn close(self, path: &str) {
+        let prefix = format!("{path}/");
+        let mut closed = Vec::new();
+        self.windows.update(|windows| {
+            windows.retain(|window_path, window| {
+                let is_closed = window_path == path || window_path.starts_with(&prefix) || path == "/";
+                if is_closed {
+                    closed.push(*window);
+                }
+                !is_closed
+            });
+        });
+        closed.into_iter().for_each(|window| self.unsubscribe(window));
+    }
+
+    /// Loads the directories again whose order or filter has changed.
+    pub(super) fn set_listing(self, listing: Listing) {
+        let before = self.listing.get_untracked();
+        self.listing.set(listing.clone());
+        let open: Vec<String> = self.windows.read_untracked().keys().cloned().collect();
+        for path in &open {
+            if before.sort != listing.sort || before.query_of(path) != listing.query_of(path) {
+                self.load(path, 0, None);
+            }
+        }
+        if let Some(path) = &listing.filtered
+            && !listing.query.is_empty()
+            && !open.contains(path)
+        {
+            self.load(path, 0, None);
+        }
+    }
+
+    /// Loads another part of a directory if these children are not loaded.
+    pub(super) fn follow(self, path: &str, visible: &Range<usize>) {
+        if self.windows.read().get(path).is_none_or(|window| window.next.is_some()) {
+            return;
+        }
+        let start = self.with(path, |list| {
+            next_window_start(visible, list.start as usize, WINDOW_SIZE as usize, list.total as usize)
+        });
+        if let Some(start) = start.flatten() {
+            self.load(path, start, None);
+        }
+    }
+
+    pub(super) fn is_open(self, path: &str) -> bool {
+        self.windows.read().contains_key(path)
+    }
+
+    pub(super) fn with<T>(self, path: &str, read: impl FnOnce(&ChildList) -> T) -> Option<T> {
+        let shown = self.windows.read().get(path).map(|window| window.shown)?;
+        self.stream.with(shown, |content| content.and_then(ChildList::of).map(read))
+    }
+
+    /// The data of a znode, if it is loaded.
+    pub(super) fn child(self, path: &str) -> Option<Child> {
+        let name = path.rsplit('/').next();
+        self.with(parent_path(path)?, |list| {
+            list.rows.iter().find(|child| Some(child.name.as_str()) == name).cloned()
+        })?
+    }
+
+    pub(super) fn refusal(self) -> Option<String> {
+        let root = self.windows.read().get("/").map(|window| window.shown)?;
+        self.stream.refusal(root)
+    }
+
+    pub(super) fn rows(self) -> TreeRows {
+        let paths: Vec<String> = self.windows.with(|windows| windows.keys().cloned().collect());
+        let directory = |path: String| {
+            let loaded = self.with(&path, |list| Directory {
+                total: list.total as usize,
+                start: list.start as usize,
+                names: list.rows.iter().map(|child| child.name.clone()).collect(),
+            });
+            (path, loaded.unwrap_or_default())
+        };
+        TreeRows::new(paths.into_iter().map(directory).collect::<BTreeMap<_, _>>())
+    }
+
+    fn swap_loaded_windows(self) {
+        let is_loaded = |window: &Window| window.next.is_some_and(|next| self.stream.has_content(next));
+        let loaded: Vec<String> = self.windows.with(|windows| {
+            windows.iter().filter(|(_, window)| is_loaded(window)).map(|(path, _)| path.clone()).collect()
+        });
+        for path in loaded {
+            let mut replaced = None;
+            self.windows.update(|windows| {
+                if let Some(window) = windows.get_mut(&path)
+                    && let Some(next) = window.next.take()
+                {
+                    replaced = Some(std::mem::replace(&mut window.shown, next));
+                }
+            });
+            if let Some(replaced) = replaced {
+                self.stream.unsubscribe(replaced);
+            }
+        }
+    }
+
+    fn unsubscribe(self, window: Window) {
+        self.stream.unsubscribe(window.shown);
+        if let Some(next) = window.next {
+            self.stream.unsubscribe(next);
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The actions on one znode, each with the reason why it is disabled.
+
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::{Action, Node, Target, View, ZnodePath};
+
+use super::{TreeDialog, TreeDialogs};
+use crate::components::{
+    Icon, after_dialog_closes, dialog_head, icon, menu_choice, modal, path_text, write_clipboard,
+};
+use crate::router::Router;
+use crate::state::{ClusterState, Permissions, Reviews, node_identity, use_view};
+
+pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> AnyView {
+    view! {
+        <button
+            type="button"
+            class="icon-button small"
+            tabindex=tabindex
+            aria-label="Actions"
+            title="Actions (Shift+F10)"
+            aria-haspopup="dialog"
+            data-testid="znode-menu-button"
+            on:click=move |event| {
+                event.stop_propagation();
+                open();
+            }
+        >
+            {icon(Icon::MORE)}
+        </button>
+    }
+    .into_any()
+}
+
+/// The button in the panel of a znode.
+pub(crate) fn znode_menu_button(path: &str) -> AnyView {
+    let (dialogs, path) = (expect_context::<TreeDialogs>(), path.to_owned());
+    menu_button("0", move || dialogs.0.set(Some(TreeDialog::Menu(path.clone()))))
+}
+
+pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
+    let (router, reviews) = (expect_context::<Router>(), expect_context::<Reviews>());
+    let (cluster, permissions) = (expect_context::<ClusterState>(), expect_context::<Permissions>());
+    let Ok(znode) = ZnodePath::parse(&path) else { return ().into_any() };
+    let view = use_view(move || Some((router.cluster(), View::Node { path: znode.clone() })));
+    let node = Memo::new(move |_| view.read(|node: &Option<Box<Node>>| node.as_deref().cloned()).flatten());
+    let title = view! { <h2 class="mono">{path_text(&path)}</h2> };
+    let path = StoredValue::new(path);
+    let close = move || dialogs.0.set(None);
+
+    let disabled_reason = move |permission: &'static str, own_reason: fn(&Node) -> Option<&'static str>| {
+        Memo::new(move |_| {
+            let denied = || permissions.disabled_reason(&router.cluster(), &path.read_value(), permission);
+            let own_reason = || match &*node.read() {
+                Some(node) => own_reason(node),
+                None if view.is_ready() => Some("This znode does not exist."),
+                None => Some("Loading…"),
+            };
+            cluster.disabled_reason.get().or_else(denied).or_else(|| own_reason().map(str::to_owned))
+        })
+    };
+    let ephemeral = |node: &Node| node.stat.owner().map(|_| "Ephemeral znodes cannot have children.");
+    let has_children = |node: &Node| (node.stat.num_children > 0).then_some("It has children.");
+    let is_empty = |node: &Node| (node.stat.num_children == 0).then_some("It has no children.");
+    let create = move || {
+        let parent = path.get_value();
+        close();
+        after_dialog_closes(move || dialogs.0.set(Some(TreeDialog::Create(parent))));
+    };
+    let export = move || {
+        let Ok(path) = ZnodePath::parse(&path.read_value()) else { return };
+        close();
+        after_dialog_closes(move || dialogs.0.set(Some(TreeDialog::Export(path))));
+    };
+    let copy = move || {
+        spawn_local(async move {
+            write_clipboard(&path.get_value()).await;
+            close();
+        });
+    };
+    let review = move |action: fn(Target) -> Action| {
+        move || {
+            let seen = node.read_untracked().as_ref().map(node_identity);
+            let (Some(route), Some(seen)) = (router.route_untracked(), seen) else { return };
+            close();
+            after_dialog_closes(move || {
+                let (subject, action) = (seen.path.clone(), action(seen.target()));
+                reviews.open_review(&route.cluster, &subject, action, Some(seen));
+            });
+        }
+    };
+    let content = view! {
+        <div class="card">
+            {dialog_head(title, close)}
+            <div class="item-choices">
+                {menu_choice("znode-create", "New child znode…", disabled_reason("create", ephemeral), create)}
+                {menu_choice("znode-copy", "Copy path", Memo::new(|_| None), copy)}
+                {menu_choice("znode-export", "Export…", Memo::new(|_| None), export)}
+                {menu_choice("znode-delete", "Delete…", disabled_reason("delete", has_children), review(Action::Delete))}
+                {menu_choice(
+                    "znode-delete-tree",
+                    "Delete with everything below…",
+                    disabled_reason("delete", is_empty),
+                    review(Action::DeleteTree),
+                )}
+            </div>
+        </div>
+    };
+    modal("ask", "Actions", "znode-menu", close, content)
+}

@@ -1,0 +1,146 @@
+//! One row of the tree.
+
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use zooscope_protocol::Child;
+
+use super::menu::menu_button;
+use super::{TreeDialog, TreeState};
+use crate::components::{Icon, dynamic, highlight_class, icon, latest};
+use crate::format::{format_size, recipe_summary, short_session};
+use crate::lists::{ancestors, parent_path};
+use crate::router::{Page, Router};
+use crate::text;
+
+/// `index` is its position in the list.
+pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> AnyView {
+    let router = expect_context::<Router>();
+    let TreeState { directories, selected, dialogs, .. } = tree;
+    let path = StoredValue::new(key.clone());
+    let tabindex = move || if *tree.tab_stop.read() == *path.read_value() { "0" } else { "-1" };
+    if key.contains('\0') {
+        return view! {
+            <div class="row" role="treeitem" aria-busy="true" aria-label="Loading" tabindex=tabindex data-row="">
+                <span class="bone"></span>
+            </div>
+        }
+        .into_any();
+    }
+    let depth = ancestors(&key).len();
+    let name = key.rsplit('/').next().filter(|name| !name.is_empty()).unwrap_or("/").to_owned();
+    let place = Memo::new(move |_| {
+        let row = tree.rows.read().rows(index.get()..index.get() + 1).pop();
+        row.map(|row| (row.index + 1, row.siblings)).unwrap_or_default()
+    });
+    let child = latest(move || directories.child(&path.read_value()));
+    let is_open = Memo::new(move |_| directories.is_open(&path.read_value()));
+    let has_children = Memo::new(move |_| {
+        depth == 0 || is_open.get() || child.read().as_ref().is_some_and(|child| child.num_children > 0)
+    });
+    let is_chosen = Memo::new(move |_| selected.read().as_ref() == Some(&*path.read_value()));
+    // The sizes of directories change constantly.
+    let own_state = Memo::new(move |_| {
+        child.read().as_ref().map(|child| (child.czxid, child.version, child.num_children))
+    });
+    let highlight = highlight_class(move || own_state.track());
+
+    let toggle = move || {
+        let path = path.get_value();
+        if is_open.get_untracked() { directories.close(&path) } else { directories.load(&path, 0, None) }
+    };
+    let choose = move || router.open_beside(Page::Tree(Some(path.get_value())));
+    let open_menu = move || {
+        // The focus returns to the row.
+        focus_row(&path.read_value());
+        dialogs.0.set(Some(TreeDialog::Menu(path.get_value())));
+    };
+    let handle_key = move |event: web_sys::KeyboardEvent| {
+        let (is_expanded, can_expand) = (is_open.get_untracked(), has_children.get_untracked());
+        match event.key().as_str() {
+            "ArrowDown" => focus_beside(&event, true),
+            "ArrowUp" => focus_beside(&event, false),
+            "ArrowRight" if !is_expanded && can_expand => toggle(),
+            "ArrowRight" if is_expanded => focus_beside(&event, true),
+            "ArrowLeft" if is_expanded => toggle(),
+            "ArrowLeft" => tree.focus.set(parent_path(&path.read_value()).map(str::to_owned)),
+            "Home" => tree.focus.set(Some("/".to_owned())),
+            "Enter" | " " => choose(),
+            "ContextMenu" => open_menu(),
+            "F10" if event.shift_key() => open_menu(),
+            _ => return,
+        }
+        event.prevent_default();
+        event.stop_propagation();
+    };
+    let press_twist = move |event: web_sys::MouseEvent| {
+        if has_children.get_untracked() {
+            event.stop_propagation();
+            toggle();
+        }
+    };
+    view! {
+        <div
+            class="row"
+            class:chosen=is_chosen
+            role="treeitem"
+            tabindex=tabindex
+            data-row=""
+            data-testid="tree-row"
+            data-path=key
+            attr:aria-level=(depth + 1).to_string()
+            aria-setsize=move || place.get().1.to_string()
+            aria-posinset=move || place.get().0.to_string()
+            aria-expanded=move || has_children.get().then(|| is_open.get().to_string())
+            aria-selected=move || is_chosen.get().to_string()
+            on:click=move |_| choose()
+            on:keydown=handle_key
+        >
+            <span class="indent" style:width=format!("{}px", depth * 18)></span>
+            <span class="twist" class:open=is_open aria-hidden="true" on:click=press_twist>
+                {dynamic(move || has_children.get().then(|| icon(Icon::CHEVRON)))}
+            </span>
+            <span class=move || format!("name mono {}", highlight()) title=path.get_value()>{name}</span>
+            {dynamic(move || child.read().as_ref().map(chips))}
+            <span class="spacer"></span>
+            {dynamic(move || child.read().as_ref().map(sizes))}
+            {menu_button("-1", open_menu)}
+        </div>
+    }
+    .into_any()
+}
+
+fn chips(child: &Child) -> AnyView {
+    let owner = child.session.map(|session| {
+        view! { <span class="chip" title=session.to_string()>"ephemeral " {short_session(session)}</span> }
+    });
+    let refused = (!child.readable).then(|| view! { <span class="chip warn">"no read access"</span> });
+    let recipe = child.recipe.as_ref().map(|recipe| {
+        view! { <span class="chip accent" title=recipe.to_string()>{recipe_summary(recipe)}</span> }
+    });
+    view! { {recipe} {owner} {refused} }.into_any()
+}
+
+fn sizes(child: &Child) -> AnyView {
+    let znodes = (child.descendants > 0).then(|| text::many(child.descendants, "znode", "znodes"));
+    let bytes = (child.subtree_bytes > 0).then(|| format_size(child.subtree_bytes));
+    view! { <span class="num quiet count">{znodes}</span> <span class="num quiet bytes">{bytes}</span> }
+        .into_any()
+}
+
+fn focus_beside(event: &web_sys::KeyboardEvent, forward: bool) {
+    let current = event.current_target().and_then(|target| target.dyn_into::<web_sys::Element>().ok());
+    let next = current
+        .and_then(|row| if forward { row.next_element_sibling() } else { row.previous_element_sibling() });
+    if let Some(row) = next.and_then(|row| row.dyn_into::<web_sys::HtmlElement>().ok()) {
+        let _ = row.focus();
+    }
+}
+
+/// Returns whether the row is rendered.
+pub(super) fn focus_row(path: &str) -> bool {
+    let Ok(rows) = document().query_selector_all("[role=treeitem]") else { return false };
+    let row = (0..rows.length())
+        .filter_map(|index| rows.item(index)?.dyn_into::<web_sys::HtmlElement>().ok())
+        .find(|row| row.get_attribute("data-path").as_deref() == Some(path));
+    row.is_some_and(|row| row.focus().is_ok())
+}

@@ -1,0 +1,110 @@
+//! The children of a directory with their values.
+
+use leptos::prelude::*;
+use zooscope_protocol::view::ChildList;
+use zooscope_protocol::{Child, ChildRange, View, ZnodePath};
+
+use super::sort_order;
+use crate::components::{
+    ListHandle, ListKind, dynamic, elapsed, highlighted, latest, rows_box, section, slice_rows, text_of,
+    virtual_rows,
+};
+use crate::format::{UNKNOWN, escape_invisible, format_preview, format_size};
+use crate::lists::join_path;
+use crate::pages::list::{
+    Column, FIRST_ROWS, Row, cells, column_titles, load_more_rows, row_attributes, truncated_note,
+};
+use crate::router::{Page, Router};
+use crate::state::use_view;
+use crate::text;
+
+const COLUMNS: &[Column<Row<Child>>] = &[
+    Column::new("c-name fill mono", "Name", |child| {
+        text_of(child, |child| escape_invisible(&child.name)).into_any()
+    }),
+    Column::new("c-value fill mono soft", "Value", |child| text_of(child, value).into_any()),
+    Column::new("c-size right num", "Size", |child: Row<Child>| {
+        text_of(child, |child| format_size(child.subtree_bytes)).into_any()
+    })
+    .hint("With everything below it"),
+    Column::new("c-version right num", "Version", |child: Row<Child>| {
+        highlighted(text_of(child, |child| child.version.to_string())).into_any()
+    })
+    .narrow("version ", ""),
+    Column::new("c-changed right", "Changed", |child: Row<Child>| {
+        let changed = move || child.read().as_ref().map(|child| child.modified);
+        view! { {elapsed(changed)} " ago" }.into_any()
+    }),
+];
+
+fn value(child: &Child) -> String {
+    match &child.value {
+        Some(value) if child.readable => format_preview(&value.0),
+        _ => UNKNOWN.to_owned(),
+    }
+}
+
+/// Has the order and the filter of the tree. Empty if there are no children.
+pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
+    let router = expect_context::<Router>();
+    let (limit, sort) = (RwSignal::new(FIRST_ROWS), sort_order());
+    let parent_path = parent.to_string();
+    let view = use_view(move || {
+        let query = router.query("q").trim().to_owned();
+        let first = ChildRange::first(parent.clone(), limit.get());
+        let range = ChildRange { query, sort: sort.get(), values: true, ..first };
+        Some((router.cluster(), View::Children(range)))
+    });
+    let names = Memo::new(move |_| {
+        let names = |list: &ChildList| list.rows.iter().map(|child| child.name.clone()).collect::<Vec<_>>();
+        view.read(names).unwrap_or_default()
+    });
+    let total = Memo::new(move |_| view.read(|list: &ChildList| list.total).unwrap_or(0));
+    let has_children = Memo::new(move |_| {
+        let has_children = |list: &ChildList| list.stat.is_some_and(|stat| stat.num_children > 0);
+        view.read(has_children).unwrap_or(false)
+    });
+    let handle = ListHandle::new();
+    let source = move || view.source().map(|(cluster, view)| (cluster, view.with_limit(0)));
+    let ordered = handle.stable_order(names, source);
+    let count = Memo::new(move |_| ordered.read().keys.len());
+    load_more_rows(limit, move || handle.range.get().end, move || (names.with(Vec::len), total.get()));
+
+    let row = move |name: String, index: Signal<usize>| {
+        let path = join_path(&parent_path, &name);
+        let find = move |list: &ChildList| list.rows.iter().find(|child| child.name == name).cloned();
+        let child = latest(move || view.read(&find).flatten());
+        let page = StoredValue::new(Page::Tree(Some(path.clone())));
+        let open = move || router.open_beside(page.get_value());
+        view! {
+            <div class="row" {..row_attributes("child-row", index, open)} data-path=path>
+                {cells(COLUMNS, child)}
+            </div>
+        }
+        .into_any()
+    };
+    let kind = ListKind { role: "grid", class: "t-children", label: "Children", one_line: false };
+    let sizes = move || {
+        view.read(|list: &ChildList| {
+            let znodes = text::many(list.descendants, "znode", "znodes");
+            format!("{znodes}, {}", format_size(list.subtree_bytes))
+        })
+    };
+    let truncated = move || truncated_note(count.get(), total.get());
+    let table = move || {
+        let row = row.clone();
+        let slice = move |range| ordered.with(|order| slice_rows(&order.keys, range));
+        view! {
+            {rows_box("", count, virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row))}
+            {dynamic(truncated)}
+        }
+    };
+    let content = move || {
+        has_children.get().then(|| {
+            untrack(|| {
+                section("Children", view! { <span class="quiet num">{dynamic(sizes)}</span> }, table())
+            })
+        })
+    };
+    dynamic(content).into_any()
+}

@@ -1,0 +1,428 @@
+//! URLs of the pages. Each page, filter and sort order has one that can be shared.
+
+mod declaration;
+#[cfg(target_arch = "wasm32")]
+mod navigation;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::auth::SignInError;
+use zooscope_protocol::{Event, EventKind};
+
+pub use self::declaration::*;
+#[cfg(target_arch = "wasm32")]
+pub(crate) use self::navigation::*;
+
+pub const SIGN_IN_PATH: &str = "/login";
+/// The query parameter with the moment in the past that the page shows.
+pub const MOMENT: &str = "at";
+/// The query parameter with the length of the time axis.
+pub const SPAN: &str = "span";
+/// The server accepts no longer URLs.
+const MAX_BACK_LENGTH: usize = 1_000;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Page {
+    Overview,
+    Locks,
+    Lock(String),
+    Queues,
+    Queue(String),
+    Waits,
+    Sessions,
+    /// `0x10000a1b2c30001`
+    Session(String),
+    Findings,
+    Incidents,
+    Recipes,
+    Tree(Option<String>),
+    Search,
+    Events,
+    Approvals,
+    Audit(Option<String>),
+}
+
+/// The pages without a selected object, each with its name and the key that opens it after `g`.
+pub static PAGES: [(&str, Page, &str); 13] = [
+    ("o", Page::Overview, "Overview"),
+    ("l", Page::Locks, "Locks"),
+    ("q", Page::Queues, "Queues"),
+    ("w", Page::Waits, "Waits"),
+    ("s", Page::Sessions, "Sessions"),
+    ("f", Page::Findings, "Findings"),
+    ("i", Page::Incidents, "Incidents"),
+    ("r", Page::Recipes, "Recipes"),
+    ("t", Page::Tree(None), "Tree"),
+    ("/", Page::Search, "Search"),
+    ("e", Page::Events, "Events"),
+    ("p", Page::Approvals, "Approvals"),
+    ("a", Page::Audit(None), "Audit"),
+];
+
+impl Page {
+    pub fn name(&self) -> &'static str {
+        let list = self.clone().list_page();
+        PAGES.iter().find(|(_, page, _)| *page == list).map_or("", |(.., name)| name)
+    }
+
+    pub fn segment(&self) -> &'static str {
+        match self {
+            Self::Overview => "overview",
+            Self::Locks => "locks",
+            Self::Lock(_) => "lock",
+            Self::Queues => "queues",
+            Self::Queue(_) => "queue",
+            Self::Waits => "waits",
+            Self::Sessions => "sessions",
+            Self::Session(_) => "session",
+            Self::Findings => "findings",
+            Self::Incidents => "incidents",
+            Self::Recipes => "recipes",
+            Self::Tree(_) => "tree",
+            Self::Search => "search",
+            Self::Events => "events",
+            Self::Approvals => "approvals",
+            Self::Audit(_) => "audit",
+        }
+    }
+
+    /// The query parameter that selects one object.
+    pub fn parameter(&self) -> Option<(&'static str, &str)> {
+        match self {
+            Self::Lock(path) | Self::Queue(path) | Self::Tree(Some(path)) => Some(("path", path)),
+            Self::Session(id) | Self::Audit(Some(id)) => Some(("id", id)),
+            _ => None,
+        }
+    }
+
+    /// The list that stays open when the selected object is closed.
+    pub fn list_page(self) -> Self {
+        match self {
+            Self::Lock(_) => Self::Locks,
+            Self::Queue(_) => Self::Queues,
+            Self::Session(_) => Self::Sessions,
+            Self::Tree(_) => Self::Tree(None),
+            Self::Audit(_) => Self::Audit(None),
+            other => other,
+        }
+    }
+
+    /// The other pages always show the present.
+    pub fn has_past(&self) -> bool {
+        match self {
+            Self::Overview
+            | Self::Locks
+            | Self::Lock(_)
+            | Self::Queues
+            | Self::Queue(_)
+            | Self::Waits
+            | Self::Sessions
+            | Self::Session(_)
+            | Self::Findings => true,
+            Self::Incidents
+            | Self::Recipes
+            | Self::Tree(_)
+            | Self::Search
+            | Self::Events
+            | Self::Approvals
+            | Self::Audit(_) => false,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Route {
+    pub cluster: String,
+    pub page: Page,
+    /// Filters and sort order.
+    pub query: Vec<(String, String)>,
+}
+
+impl Route {
+    pub fn new(cluster: &str, page: Page) -> Self {
+        Self { cluster: cluster.to_owned(), page, query: Vec::new() }
+    }
+
+    /// The znode of an event, with the change of its data opened.
+    pub fn of_event(cluster: &str, event: &Event) -> Option<Self> {
+        let route = Self::new(cluster, Page::Tree(Some(event.path.as_ref()?.to_string())));
+        match event.previous_zxid.filter(|_| event.kind == EventKind::DataChanged) {
+            Some(zxid) => Some(route.with("change", &zxid.to_string())),
+            None => Some(route),
+        }
+    }
+
+    /// `None` if there is no such page.
+    pub fn parse(path: &str, query: &str) -> Option<Self> {
+        let mut segments = path.trim_matches('/').split('/');
+        let (Some("c"), Some(cluster)) = (segments.next(), segments.next()) else { return None };
+        let screen = segments.next().unwrap_or("overview");
+        if cluster.is_empty() || segments.next().is_some() {
+            return None;
+        }
+        let mut pairs = parse_query(query);
+        let mut take = |name: &str| {
+            let at = pairs.iter().position(|(key, _)| key == name)?;
+            Some(pairs.remove(at).1)
+        };
+        let page = match screen {
+            "overview" => Page::Overview,
+            "locks" => Page::Locks,
+            "lock" => Page::Lock(take("path")?),
+            "queues" => Page::Queues,
+            "queue" => Page::Queue(take("path")?),
+            "waits" => Page::Waits,
+            "sessions" => Page::Sessions,
+            "session" => Page::Session(take("id")?),
+            "findings" => Page::Findings,
+            "incidents" => Page::Incidents,
+            "recipes" => Page::Recipes,
+            "tree" => Page::Tree(take("path")),
+            "search" => Page::Search,
+            "events" => Page::Events,
+            "approvals" => Page::Approvals,
+            "audit" => Page::Audit(take("id")),
+            _ => return None,
+        };
+        Some(Self { cluster: decode(cluster), page, query: pairs })
+    }
+
+    pub fn href(&self) -> String {
+        let mut text = format!("/c/{}/{}", encode(&self.cluster, false), self.page.segment());
+        let names = self.page.parameter();
+        let rest = self.query.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        for (index, (key, value)) in names.into_iter().chain(rest).enumerate() {
+            text.push(if index == 0 { '?' } else { '&' });
+            text.push_str(&encode(key, false));
+            text.push('=');
+            text.push_str(&encode(value, true));
+        }
+        text
+    }
+
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.query.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
+    }
+
+    /// The moment in the URL, which links to other pages keep.
+    pub fn rewound_to(&self) -> Option<Timestamp> {
+        self.get(MOMENT)?.parse().ok()
+    }
+
+    /// The moment that the page shows. `None` for the present.
+    pub fn moment(&self) -> Option<Timestamp> {
+        self.rewound_to().filter(|_| self.page.has_past())
+    }
+
+    /// Another page of the cluster, at the same moment.
+    pub fn link(&self, page: Page) -> Self {
+        let kept = self.query.iter().filter(|(key, _)| key == MOMENT || key == SPAN);
+        Self { cluster: self.cluster.clone(), page, query: kept.cloned().collect() }
+    }
+
+    /// The list beside which the selected object is shown.
+    pub fn list(self) -> Self {
+        let page = self.page.clone().list_page();
+        let of_the_object = ["item", "session", "change", "view", "as"];
+        of_the_object.into_iter().fold(Self { page, ..self }, |route, key| route.with(key, ""))
+    }
+
+    /// Sets a query parameter, or removes it if the value is empty.
+    pub fn with(mut self, key: &str, value: &str) -> Self {
+        let at = self.query.iter().position(|(known, _)| known == key);
+        match (at, value.is_empty()) {
+            (Some(at), true) => drop(self.query.remove(at)),
+            (Some(at), false) => value.clone_into(&mut self.query[at].1),
+            (None, true) => {}
+            (None, false) => self.query.push((key.to_owned(), value.to_owned())),
+        }
+        self
+    }
+}
+
+pub(crate) fn parse_query(query: &str) -> Vec<(String, String)> {
+    let query = query.strip_prefix('?').unwrap_or(query);
+    let parts = query.split('&').filter(|part| !part.is_empty());
+    parts
+        .map(|part| part.split_once('=').unwrap_or((part, "")))
+        .map(|(k, v)| (decode(k), decode(v)))
+        .collect()
+}
+
+/// Everything that `encodeURIComponent` escapes.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const ESCAPED_IN_QUERY: &AsciiSet = &ESCAPED.remove(b'/').remove(b':').remove(b'*');
+
+/// Slashes stay readable in query strings, where they are allowed.
+pub fn encode(text: &str, keep_slashes: bool) -> String {
+    utf8_percent_encode(text, if keep_slashes { ESCAPED_IN_QUERY } else { ESCAPED }).to_string()
+}
+
+pub fn decode(text: &str) -> String {
+    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
+}
+
+/// The sign-in page returns to the page `back`.
+pub fn sign_in_url(back: Option<&str>) -> String {
+    match back.filter(|back| back.len() <= MAX_BACK_LENGTH) {
+        Some(back) => format!("{SIGN_IN_PATH}?back={}", encode(back, true)),
+        None => SIGN_IN_PATH.to_owned(),
+    }
+}
+
+/// The `back` parameter is parsed as a page and written again, so it can never leave the site.
+pub fn return_url(query: &str) -> String {
+    let back = parse_query(query).into_iter().find(|(key, _)| key == "back").map(|(_, back)| back);
+    let route = back.and_then(|back| {
+        let (path, query) = back.split_once('?').unwrap_or((&back, ""));
+        Route::parse(path, query)
+    });
+    route.map_or_else(|| "/".to_owned(), |route| route.href())
+}
+
+/// The error of the identity provider's redirect.
+pub fn parse_sign_in_error(query: &str) -> Option<SignInError> {
+    parse_query(query)
+        .into_iter()
+        .find(|(key, _)| key == "why")
+        .and_then(|(_, reason)| SignInError::from_name(&reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+
+    use super::*;
+
+    #[test]
+    fn every_page_has_a_url() {
+        let pages = [
+            Page::Overview,
+            Page::Locks,
+            Page::Lock("/app/locks/büro & co".to_owned()),
+            Page::Queues,
+            Page::Queue("/jobs/a+b=c?d#e%20".to_owned()),
+            Page::Waits,
+            Page::Sessions,
+            Page::Session("0x10000a1b2c30001".to_owned()),
+            Page::Findings,
+            Page::Incidents,
+            Page::Recipes,
+            Page::Tree(None),
+            Page::Tree(Some("/".to_owned())),
+            Page::Search,
+            Page::Events,
+            Page::Approvals,
+        ];
+        for page in pages {
+            let route =
+                Route::new("prod eu/1", page).with("q", "path:/a/** type:deleted").with("sort", "held");
+            let href = route.href();
+            let (path, query) = href.split_once('?').unwrap_or((&href, ""));
+            assert_eq!(Route::parse(path, query), Some(route));
+        }
+    }
+
+    #[test]
+    fn slashes_stay_readable() {
+        let route = Route::new("eu", Page::Lock("/app/locks".to_owned()));
+        assert_eq!(route.href(), "/c/eu/lock?path=/app/locks");
+    }
+
+    #[test]
+    fn unknown_paths_have_no_route() {
+        for path in [
+            "/",
+            "/c",
+            "/c/",
+            "/c/eu/nothing",
+            "/c/eu/locks/more",
+            "/x/eu/locks",
+            "/c/eu/lock",
+            "/c/eu/session",
+        ] {
+            assert_eq!(Route::parse(path, ""), None, "{path}");
+        }
+        assert_eq!(Route::parse("/c/eu", ""), Some(Route::new("eu", Page::Overview)));
+    }
+
+    #[test]
+    fn only_data_changes_open_a_change() {
+        let route = |kind| {
+            let path = ZnodePath::parse("/config").ok();
+            let previous_zxid = Some(Zxid(7));
+            let event = Event { seq: 1, at: Timestamp(0), kind, path, zxid: None, previous_zxid, note: None };
+            Route::of_event("eu", &event).unwrap()
+        };
+        assert_eq!(route(EventKind::DataChanged).href(), "/c/eu/tree?path=/config&change=7");
+        assert_eq!(route(EventKind::DataChanged).list().href(), "/c/eu/tree");
+        assert_eq!(route(EventKind::Created).href(), "/c/eu/tree?path=/config");
+    }
+
+    #[test]
+    fn empty_value_removes_the_key() {
+        let route = Route::new("eu", Page::Locks).with("q", "a").with("q", "");
+        assert_eq!(route.href(), "/c/eu/locks");
+    }
+
+    #[test]
+    fn links_keep_the_moment_but_not_the_filter() {
+        let moment = Timestamp(1_772_600_767_089);
+        let locks = Route::new("eu", Page::Locks).with(MOMENT, &moment.to_string()).with("q", "billing");
+        assert_eq!(locks.moment(), Some(moment));
+        let tree = locks.link(Page::Tree(None));
+        assert_eq!(tree.href(), "/c/eu/tree?at=2026-03-04T05:06:07.089Z");
+        assert_eq!((tree.moment(), tree.rewound_to()), (None, Some(moment)));
+        assert_eq!(locks.with(MOMENT, "yesterday").moment(), None);
+    }
+
+    #[test]
+    fn invalid_escape_is_kept() {
+        assert_eq!(decode("%zz%4"), "%zz%4");
+        assert_eq!(decode("a%20b+c"), "a b c");
+    }
+
+    #[test]
+    fn sign_in_returns_to_the_same_page() {
+        let lock =
+            Route::new("prod eu", Page::Lock("/app/locks/büro & co?#".to_owned())).with("sort", "held");
+        let lock_url = lock.href();
+        let sign_in_page = sign_in_url(Some(&lock_url));
+        let (path, query) = sign_in_page.split_once('?').unwrap();
+        assert_eq!((path, return_url(query)), (SIGN_IN_PATH, lock_url));
+        assert_eq!(return_url(""), "/");
+        assert_eq!(sign_in_url(None), "/login");
+        assert_eq!(sign_in_url(Some(&format!("/c/eu/locks?q={}", "a".repeat(1_000)))), "/login");
+    }
+
+    #[test]
+    fn only_known_errors_are_shown() {
+        assert_eq!(parse_sign_in_error("?why=no_role&back=/c/eu"), Some(SignInError::NoRole));
+        assert!(
+            SignInError::ALL
+                .iter()
+                .all(|one| parse_sign_in_error(&format!("why={}", one.name())) == Some(*one))
+        );
+        for query in ["", "?back=/c/eu", "?why=", "?why=call+0800", "?why=<b>"] {
+            assert_eq!(parse_sign_in_error(query), None, "{query}");
+        }
+    }
+
+    #[test]
+    fn sign_in_never_leaves_the_site() {
+        for foreign in [
+            "//evil.example",
+            "//evil.example/c/eu/locks",
+            "https://evil.example/c/eu",
+            "/\\evil.example",
+            "javascript:alert(1)",
+            "/login",
+            "/api/v1/logout",
+            "c/eu/locks:8080",
+        ] {
+            let url = return_url(&format!("?back={}", encode(foreign, false)));
+            assert!(url == "/" || url.starts_with("/c/"), "{foreign}: {url}");
+        }
+        assert!(return_url("back=//c/eu").starts_with("/c/eu/"), "slashes at the ends mean nothing");
+    }
+}

@@ -1,0 +1,83 @@
+//! Links from a lock that was detected as likely to the Recipes page, with its layout filled in.
+
+use zooscope_protocol::{Confidence, Lock, LockKind, Member};
+
+use crate::router::{Page, Route};
+
+const SEQUENCE_DIGITS: usize = 10;
+
+/// `None` unless the lock is only likely, actions are allowed on it, and all members have a sequence number.
+pub fn declaration_route(cluster: &str, lock: &Lock, members: &[Member]) -> Option<Route> {
+    let kind = match lock.kind {
+        LockKind::Mutex => "mutex",
+        LockKind::Election => "election",
+        _ => return None,
+    };
+    (lock.confidence == Confidence::Likely && lock.hands_off.is_none()).then_some(())?;
+    let prefix = |member: &Member| {
+        member.sequence?;
+        member
+            .name
+            .len()
+            .checked_sub(SEQUENCE_DIGITS)
+            .and_then(|end| member.name.get(..end))
+            .map(str::to_owned)
+    };
+    let prefixes: Option<Vec<String>> = members.iter().map(prefix).collect();
+    let mut prefixes = prefixes?;
+    prefixes.dedup();
+    // The common part of the names is unknown with a single member.
+    let prefix = match prefixes.as_slice() {
+        [] => return None,
+        [prefix] if members.len() > 1 => escape_regex(prefix),
+        _ => ".*".to_owned(),
+    };
+    let allowed = |c: char| if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') { c } else { '-' };
+    let name: String = lock.path.name().chars().take(64).map(allowed).collect();
+    let route = Route::new(cluster, Page::Recipes).with("name", &name).with("path", lock.path.as_str());
+    Some(route.with("kind", kind).with("members", &format!("{prefix}(?<sequence>\\d{{{SEQUENCE_DIGITS}}})")))
+}
+
+fn escape_regex(text: &str) -> String {
+    let special = |c: &char| r"\.+*?()|[]{}^$".contains(*c);
+    text.chars().flat_map(|c| special(&c).then_some('\\').into_iter().chain([c])).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::ZnodePath;
+
+    use super::*;
+
+    fn lock(confidence: Confidence) -> Lock {
+        Lock { path: ZnodePath::parse("/rust/app").unwrap(), confidence, ..Lock::default() }
+    }
+
+    fn members(names: &[&str]) -> Vec<Member> {
+        let member = |name: &&str| Member {
+            path: ZnodePath::parse(&format!("/rust/app/{name}")).unwrap(),
+            name: (*name).to_owned(),
+            sequence: Some(1),
+            ..Member::default()
+        };
+        names.iter().map(member).collect()
+    }
+
+    #[test]
+    fn likely_lock_prefills_the_form() {
+        let pattern = |names: &[&str]| {
+            let route = declaration_route("c", &lock(Confidence::Likely), &members(names)).unwrap();
+            assert_eq!((route.get("path"), route.get("name")), (Some("/rust/app"), Some("app")));
+            route.get("members").unwrap().to_owned()
+        };
+        assert_eq!(pattern(&["a_0000000001", "b_0000000002"]), r".*(?<sequence>\d{10})");
+        assert_eq!(pattern(&["job.0000000001", "job.0000000002"]), r"job\.(?<sequence>\d{10})");
+        assert_eq!(pattern(&["job.0000000001"]), r".*(?<sequence>\d{10})");
+    }
+
+    #[test]
+    fn certain_lock_needs_no_declaration() {
+        assert_eq!(declaration_route("c", &lock(Confidence::Certain), &members(&["a_0000000001"])), None);
+        assert_eq!(declaration_route("c", &lock(Confidence::Likely), &[]), None);
+    }
+}

@@ -1,0 +1,179 @@
+//! The current route as a signal, and navigation without reloading the page.
+
+use leptos::prelude::*;
+use wasm_bindgen::{JsCast, JsValue};
+
+use crate::router::{Page, Route, SIGN_IN_PATH, sign_in_url};
+use crate::text;
+
+/// A value with its name in the URL and its label. The default has an empty name.
+pub(crate) type UrlOption<T> = (T, &'static str, &'static str);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Router {
+    route: RwSignal<Option<Route>>,
+    /// Whether the page has text that would be lost.
+    pub(crate) unsaved: RwSignal<bool>,
+}
+
+impl Router {
+    pub(crate) fn start() -> Self {
+        let router = Self { route: RwSignal::new(current_route()), unsaved: RwSignal::new(false) };
+        let _ = window_event_listener(leptos::ev::popstate, move |_| router.follow_history());
+        let _ = window_event_listener_untyped("beforeunload", move |event| {
+            if router.unsaved.get_untracked() {
+                event.prevent_default();
+            }
+        });
+        let _ = window_event_listener(leptos::ev::click, move |event| router.handle_click(&event));
+        router
+    }
+
+    /// The current route; `None` if the URL is not a page of this site. Tracks.
+    pub(crate) fn route(self) -> Option<Route> {
+        self.route.get()
+    }
+
+    pub(crate) fn cluster(self) -> String {
+        self.route.with(|route| route.as_ref().map(|route| route.cluster.clone()).unwrap_or_default())
+    }
+
+    /// Whether the URL has a moment in the past. Tracks.
+    pub(crate) fn is_rewound(self) -> bool {
+        self.route.with(|route| route.as_ref().is_some_and(|route| route.rewound_to().is_some()))
+    }
+
+    pub(crate) fn route_untracked(self) -> Option<Route> {
+        self.route.get_untracked()
+    }
+
+    pub(crate) fn query(self, key: &str) -> String {
+        self.route
+            .with(|route| route.as_ref().and_then(|route| route.get(key)).unwrap_or_default().to_owned())
+    }
+
+    /// A page of the current cluster, at the same moment. Tracks.
+    pub(crate) fn link(self, page: Page) -> Route {
+        self.route.with(|route| match route {
+            Some(route) => route.link(page),
+            None => Route::new("", page),
+        })
+    }
+
+    pub(crate) fn href(self, page: Page) -> String {
+        self.link(page).href()
+    }
+
+    /// The option whose URL name is the value of a query parameter. Tracks.
+    pub(crate) fn option<T: Copy>(self, key: &str, options: &[UrlOption<T>]) -> T {
+        let name = self.query(key);
+        options.iter().find(|(_, known, _)| *known == name).unwrap_or(&options[0]).0
+    }
+
+    /// Adds an entry to the browser's history.
+    pub(crate) fn navigate(self, route: Route) {
+        if self.route_untracked().as_ref() != Some(&route) && self.may_leave(Some(&route)) {
+            self.update_history(&route, false);
+            self.route.set(Some(route));
+        }
+    }
+
+    pub(crate) fn open_page(self, page: Page) {
+        if let Some(route) = self.route_untracked() {
+            self.navigate(route.link(page));
+        }
+    }
+
+    /// Opens a page beside the current list, with the same filter and sort order.
+    pub(crate) fn open_beside(self, page: Page) {
+        if let Some(route) = self.route_untracked() {
+            self.navigate(Route { page, ..route.list() });
+        }
+    }
+
+    /// Closes the page beside the list.
+    pub(crate) fn close_beside(self) {
+        let Some(route) = self.route_untracked() else { return };
+        let list = route.clone().list();
+        if list.page == route.page { self.replace(list) } else { self.navigate(list) }
+    }
+
+    /// Replaces the current history entry, for example while a filter is typed.
+    pub(crate) fn replace(self, route: Route) {
+        if self.route_untracked().as_ref() != Some(&route) {
+            self.update_history(&route, true);
+            self.route.set(Some(route));
+        }
+    }
+
+    pub(crate) fn set_query(self, key: &str, value: &str) {
+        if let Some(route) = self.route_untracked() {
+            self.replace(route.with(key, value));
+        }
+    }
+
+    fn follow_history(self) {
+        let route = current_route();
+        if self.may_leave(route.as_ref()) {
+            self.route.set(route);
+        } else if let Some(route) = self.route_untracked() {
+            self.update_history(&route, false);
+        }
+    }
+
+    /// Asks the user before unsaved text is lost.
+    fn may_leave(self, next: Option<&Route>) -> bool {
+        let page = |route: &Route| (route.cluster.clone(), route.page.clone());
+        let stays = self.route_untracked().as_ref().map(page) == next.map(page);
+        stays
+            || !self.unsaved.get_untracked()
+            || window().confirm_with_message(text::DISCARD_UNSAVED).unwrap_or(true)
+    }
+
+    fn update_history(self, route: &Route, replace: bool) {
+        let Ok(history) = window().history() else { return };
+        let href = route.href();
+        let _ = if replace {
+            history.replace_state_with_url(&JsValue::NULL, "", Some(&href))
+        } else {
+            history.push_state_with_url(&JsValue::NULL, "", Some(&href))
+        };
+    }
+
+    /// Handles plain clicks on links to pages of this site. The browser handles all others.
+    fn handle_click(self, event: &web_sys::MouseEvent) {
+        let not_plain = event.default_prevented() || event.button() != 0;
+        if not_plain || event.meta_key() || event.ctrl_key() || event.shift_key() || event.alt_key() {
+            return;
+        }
+        let target = event.target().and_then(|target| target.dyn_into::<web_sys::Element>().ok());
+        let anchor = target.and_then(|element| element.closest("a[href]").ok().flatten());
+        let Some(anchor) = anchor.and_then(|anchor| anchor.dyn_into::<web_sys::HtmlAnchorElement>().ok())
+        else {
+            return;
+        };
+        if anchor.has_attribute("download") || anchor.host() != window().location().host().unwrap_or_default()
+        {
+            return;
+        }
+        if let Some(route) = Route::parse(&anchor.pathname(), &anchor.search()) {
+            event.prevent_default();
+            self.navigate(route);
+        }
+    }
+}
+
+fn current_route() -> Option<Route> {
+    let location = window().location();
+    Route::parse(&location.pathname().ok()?, &location.search().ok()?)
+}
+
+/// Opens the sign-in page, which returns to the current page. Reloading the document removes all data from memory.
+pub(crate) fn redirect_to_sign_in() {
+    let location = window().location();
+    let (Ok(path), Ok(search)) = (location.pathname(), location.search()) else { return };
+    if path != SIGN_IN_PATH {
+        let back = Route::parse(&path, &search).map(|route| route.href());
+        let _ = location.replace(&sign_in_url(back.as_deref()));
+    }
+}

@@ -1,0 +1,27 @@
+//! The state of the page, as signals that components read.
+
+mod bulk;
+mod clock;
+mod cluster;
+mod connection;
+mod history;
+mod permissions;
+mod reviews;
+mod search;
+mod stream;
+mod theme;
+mod toasts;
+mod user;
+
+pub(crate) use self::bulk::*;
+pub(crate) use self::clock::*;
+pub(crate) use self::cluster::*;
+pub(crate) use self::connection::*;
+pub(crate) use self::history::*;
+pub(crate) use self::permissions::*;
+pub(crate) use self::reviews::*;
+pub(crate) use self::search::*;
+pub(crate) use self::stream::*;
+pub(crate) use self::theme::*;
+pub(crate) use self::toasts::*;
+pub(crate) use self::user::*;

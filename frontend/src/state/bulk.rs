@@ -1,0 +1,209 @@
+//! Bulk actions. They run in the console, whether their dialog is open or not.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::bulk::{BulkProgress, BulkRequest, BulkResult};
+use zooscope_protocol::{RefusalCode, ZnodePath};
+
+use crate::api::ApiError;
+use crate::format::Level;
+use crate::state::Toasts;
+use crate::{api, text};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+const MAX_JOBS: usize = 8;
+const MAX_RESULTS: usize = 10_000;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct BulkReview {
+    pub(crate) cluster: String,
+    pub(crate) queue: ZnodePath,
+    pub(crate) request: BulkRequest,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum BulkSheet {
+    Review(Box<BulkReview>),
+    /// The digest of its plan identifies the job.
+    Job(String),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct BulkJob {
+    pub(crate) cluster: String,
+    pub(crate) progress: BulkProgress,
+    pub(crate) results: Vec<BulkResult>,
+    /// Why its progress is unknown.
+    pub(crate) connection_error: Option<String>,
+    toast: Option<u32>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct BulkJobs {
+    pub(crate) open: RwSignal<Option<BulkSheet>>,
+    jobs: RwSignal<Vec<BulkJob>>,
+    toasts: Toasts,
+}
+
+impl BulkJobs {
+    pub(crate) fn new(toasts: Toasts) -> Self {
+        Self { open: RwSignal::new(None), jobs: RwSignal::new(Vec::new()), toasts }
+    }
+
+    pub(crate) fn review(self, review: BulkReview) {
+        self.open.set(Some(BulkSheet::Review(Box::new(review))));
+    }
+
+    pub(crate) fn track(self, cluster: String, progress: BulkProgress) {
+        let digest = progress.digest.clone();
+        self.open.set(Some(BulkSheet::Job(digest.clone())));
+        self.add(cluster, progress);
+    }
+
+    /// Resumes watching jobs that are still running, after a reload or when another user started them.
+    pub(crate) fn resume(self, cluster: String) {
+        spawn_local(async move {
+            // Ignore errors: the connection indicator shows that the console is unreachable.
+            for progress in api::list_bulks(&cluster).await.unwrap_or_default() {
+                let digest = progress.digest.clone();
+                if progress.is_finished() || untrack(|| self.job(&digest)).is_some() {
+                    continue;
+                }
+                self.add(cluster.clone(), progress);
+                if let Some(job) = untrack(|| self.job(&digest)) {
+                    self.notify(&job);
+                }
+            }
+        });
+    }
+
+    fn add(self, cluster: String, progress: BulkProgress) {
+        let digest = progress.digest.clone();
+        self.jobs.update(|jobs| {
+            jobs.retain(|job| job.progress.digest != digest);
+            let excess = (jobs.len() + 1).saturating_sub(MAX_JOBS);
+            // Finished jobs are dropped before running ones.
+            jobs.sort_by_key(|job| !job.progress.is_finished());
+            jobs.drain(..excess);
+            jobs.push(BulkJob {
+                cluster: cluster.clone(),
+                progress,
+                results: Vec::new(),
+                connection_error: None,
+                toast: None,
+            });
+        });
+        self.poll(cluster, digest, 0);
+    }
+
+    pub(crate) fn job(self, digest: &str) -> Option<BulkJob> {
+        self.jobs.read().iter().find(|job| job.progress.digest == digest).cloned()
+    }
+
+    pub(crate) fn close(self) {
+        let dialog = self.open.get_untracked();
+        self.open.set(None);
+        if let Some(BulkSheet::Job(digest)) = dialog
+            && let Some(job) = untrack(|| self.job(&digest))
+            && !job.progress.is_finished()
+            && job.connection_error.is_none()
+        {
+            self.notify(&job);
+        }
+    }
+
+    pub(crate) fn stop(self, job: &BulkJob) {
+        let (cluster, digest) = (job.cluster.clone(), job.progress.digest.clone());
+        spawn_local(async move {
+            match api::stop_bulk(&cluster, &digest).await {
+                Ok(progress) => self.update_job(&digest, |job| job.progress.state = progress.state),
+                Err(error) => self.toasts.show_message(Level::Warn, error.message()),
+            }
+        });
+    }
+
+    fn update_job(self, digest: &str, change: impl FnOnce(&mut BulkJob)) {
+        self.jobs.update(|jobs| {
+            if let Some(job) = jobs.iter_mut().find(|job| job.progress.digest == digest) {
+                change(job);
+            }
+        });
+    }
+
+    fn poll(self, cluster: String, digest: String, after: u32) {
+        spawn_local(async move {
+            let response = api::bulk_progress(&cluster, &digest, after).await;
+            // The job was dropped from the list.
+            let Some(job) = untrack(|| self.job(&digest)) else { return };
+            let (after, wait) = match response {
+                Ok(progress) => {
+                    let reported = progress.count.saturating_sub(progress.left);
+                    let next_page = progress.next.filter(|_| job.results.len() < MAX_RESULTS);
+                    let next = next_page.unwrap_or(reported);
+                    let wait = match (next_page, progress.is_finished()) {
+                        (Some(_), _) => Some(Duration::ZERO),
+                        (None, true) => None,
+                        (None, false) => Some(POLL_INTERVAL),
+                    };
+                    self.update_job(&digest, |job| {
+                        job.connection_error = None;
+                        let mut progress = progress;
+                        let room = MAX_RESULTS.saturating_sub(job.results.len());
+                        job.results.extend(progress.results.drain(..).take(room));
+                        job.progress = progress;
+                    });
+                    (next, wait)
+                }
+                Err(error) => {
+                    let is_unknown = error.code() == Some(RefusalCode::UnknownPlan);
+                    let message = polling_error(&error, is_unknown);
+                    self.update_job(&digest, |job| job.connection_error = Some(message));
+                    (after, (!is_unknown).then_some(RETRY_INTERVAL))
+                }
+            };
+            match wait {
+                Some(wait) => set_timeout(move || self.poll(cluster, digest, after), wait),
+                None => self.finished(&digest),
+            }
+        });
+    }
+
+    fn finished(self, digest: &str) {
+        let dialog = self.open.with_untracked(|open| *open == Some(BulkSheet::Job(digest.to_owned())));
+        if let Some(job) = untrack(|| self.job(digest))
+            && !dialog
+        {
+            self.notify(&job);
+        }
+    }
+
+    fn notify(self, job: &BulkJob) {
+        if let Some(old_toast) = job.toast {
+            self.toasts.dismiss(old_toast);
+        }
+        let (progress, digest) = (&job.progress, job.progress.digest.clone());
+        let level = match progress.is_finished() {
+            false => Level::Watch,
+            true if progress.done == progress.count => Level::Ok,
+            true => Level::Warn,
+        };
+        let dialog_digest = digest.clone();
+        let show = Callback::new(move |()| self.open.set(Some(BulkSheet::Job(dialog_digest.clone()))));
+        let message = job.connection_error.clone().unwrap_or_else(|| text::bulk_toast(progress));
+        let toast = self.toasts.show_with_action(level, message, ("Show", show));
+        self.update_job(&digest, |job| job.toast = Some(toast));
+    }
+}
+
+fn polling_error(error: &ApiError, is_unknown: bool) -> String {
+    if is_unknown {
+        text::BULK_JOB_UNKNOWN.to_owned()
+    } else if error.code().is_none() {
+        "Connection lost. Trying again.".to_owned()
+    } else {
+        format!("{} Trying again.", error.message())
+    }
+}

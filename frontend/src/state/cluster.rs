@@ -1,0 +1,86 @@
+//! The cluster of the current page.
+
+use leptos::prelude::*;
+use zooscope_protocol::{ClusterInfo, ClusterStatus, View};
+
+use crate::connection_status::ConnectionStatus;
+use crate::state::{ConnectionState, CurrentUser, History, Stream, use_view};
+use crate::text;
+
+#[derive(Clone, Copy)]
+pub(crate) struct ClusterState {
+    pub(crate) status: Memo<ConnectionStatus>,
+    pub(crate) info: Memo<Option<ClusterInfo>>,
+    /// Whether nothing was loaded yet.
+    pub(crate) unavailable: Memo<bool>,
+    /// Why actions are disabled; `None` if they are enabled.
+    pub(crate) disabled_reason: Memo<Option<String>>,
+}
+
+impl ClusterState {
+    pub(crate) fn follow(stream: Stream, history: History, user: CurrentUser, name: Signal<String>) -> Self {
+        let view = use_view(move || Some((name.get(), View::Status)).filter(|(name, _)| !name.is_empty()));
+        let info = Memo::new(move |_| view.read(ClusterInfo::clone));
+        let status = Memo::new(move |_| connection_status(stream, history, &name.get(), info.get().as_ref()));
+        let disabled_reason = Memo::new(move |_| {
+            let read_only = stream.server.read().as_ref().is_some_and(|server| server.read_only);
+            match status.get() {
+                ConnectionStatus::Live(_) if read_only => {
+                    Some("Read-only mode: actions are disabled.".to_owned())
+                }
+                ConnectionStatus::Live(_) => user
+                    .freeze_reason()
+                    .map(|reason| format!("All actions are stopped. {}.", reason.trim_end_matches('.'))),
+                ConnectionStatus::Past { .. } => Some(text::PAST_ACTIONS.to_owned()),
+                other => Some(format!("Not available while the connection is “{}”.", other.label())),
+            }
+        });
+        let unavailable = Memo::new(move |_| {
+            matches!(
+                status.get(),
+                ConnectionStatus::ConnectingToZooKeeper
+                    | ConnectionStatus::Scanning(..)
+                    | ConnectionStatus::Failed(_)
+            )
+        });
+        Self { status, info, unavailable, disabled_reason }
+    }
+
+    pub(crate) fn is_stale(self) -> bool {
+        matches!(
+            self.status.get(),
+            ConnectionStatus::Offline
+                | ConnectionStatus::Disconnected(_)
+                | ConnectionStatus::Stale(_)
+                | ConnectionStatus::Past { in_gap: true }
+        )
+    }
+}
+
+fn connection_status(
+    stream: Stream,
+    history: History,
+    name: &str,
+    info: Option<&ClusterInfo>,
+) -> ConnectionStatus {
+    match stream.connection.get() {
+        ConnectionState::Offline => return ConnectionStatus::Offline,
+        ConnectionState::Connecting => return ConnectionStatus::Connecting,
+        ConnectionState::Lost => return ConnectionStatus::Disconnected(stream.ms_since_heartbeat()),
+        ConnectionState::Open => {}
+    }
+    // The past can also be viewed without ZooKeeper.
+    if let Some(moment) = stream.clock.moment.get() {
+        return ConnectionStatus::Past { in_gap: history.gap_at(moment).is_some() };
+    }
+    let Some(info) = info else { return ConnectionStatus::Connecting };
+    let age = stream.heartbeat(name).and_then(|heartbeat| heartbeat.stale_ms);
+    match info.status {
+        ClusterStatus::Connecting => ConnectionStatus::ConnectingToZooKeeper,
+        ClusterStatus::Scanning => ConnectionStatus::Scanning(info.znodes, info.expected),
+        ClusterStatus::Live => ConnectionStatus::Live(age.unwrap_or(0)),
+        ClusterStatus::Stale => ConnectionStatus::Stale(age),
+        ClusterStatus::ReadOnly => ConnectionStatus::ReadOnly,
+        ClusterStatus::Failed => ConnectionStatus::Failed(info.error.clone().unwrap_or_default()),
+    }
+}

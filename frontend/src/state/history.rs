@@ -1,0 +1,192 @@
+//! Moves the page through the recorded past, and loads the chart of the time around the shown moment.
+
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{
+    ContentionBy, ContentionMap, ContentionRow, HistoryStep, Incident, RecordingGap,
+};
+
+use crate::format::Level;
+use crate::router::{MOMENT, Page, Router, SPAN, UrlOption};
+use crate::state::{Clock, Toasts};
+use crate::timeline::{DAY_MS, HOUR_MS, TimeRange};
+use crate::{api, text};
+
+/// How often the newest part of the chart is loaded.
+const REFRESH_INTERVAL_MS: i64 = 30_000;
+const MAX_ROWS: usize = 50;
+const MAX_INCIDENTS: usize = 200;
+
+pub(crate) static CHART_SPANS: [UrlOption<i64>; 3] =
+    [(HOUR_MS, "hour", "Hour"), (DAY_MS, "", "Day"), (7 * DAY_MS, "week", "Week")];
+pub(crate) static CONTENTION_ROWS: [UrlOption<ContentionBy>; 3] = [
+    (ContentionBy::Lock, "", "Lock"),
+    (ContentionBy::Client, "client", "Client"),
+    (ContentionBy::Session, "session", "Session"),
+];
+
+#[derive(Clone, Debug, PartialEq)]
+struct ChartRequest {
+    cluster: String,
+    range: TimeRange,
+    by: ContentionBy,
+}
+
+impl ChartRequest {
+    fn has_same_rows(&self, other: &Self) -> bool {
+        self.cluster == other.cluster && self.by == other.by
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct History {
+    router: Router,
+    clock: Clock,
+    toasts: Toasts,
+    range: Memo<TimeRange>,
+    /// What the rows of the map are.
+    pub(crate) by: Memo<ContentionBy>,
+    pub(crate) map: RwSignal<Option<ContentionMap>>,
+    /// Those in the range of the map.
+    pub(crate) incidents: RwSignal<Vec<Incident>>,
+    /// Why there is no map.
+    pub(crate) error: RwSignal<Option<String>>,
+}
+
+impl History {
+    pub(crate) fn follow(router: Router, clock: Clock, toasts: Toasts) -> Self {
+        let span = Memo::new(move |_| router.option(SPAN, &CHART_SPANS));
+        let by = Memo::new(move |_| router.option("by", &CONTENTION_ROWS));
+        let tick = Memo::new(move |_| clock.present().0 / REFRESH_INTERVAL_MS);
+        let range = Memo::new(move |before: Option<&TimeRange>| {
+            tick.track();
+            let now = untrack(|| clock.present());
+            let at = clock.moment.get().unwrap_or(now);
+            TimeRange::following(before, at, span.get(), now)
+        });
+        let (map, incidents) = (RwSignal::new(None), RwSignal::new(Vec::new()));
+        let history = Self { router, clock, toasts, range, by, map, incidents, error: RwSignal::new(None) };
+        let request = Memo::new(move |_| {
+            let route = router.route()?;
+            let is_shown = route.page == Page::Overview || route.moment().is_some();
+            is_shown.then(|| ChartRequest { cluster: route.cluster, range: range.get(), by: by.get() })
+        });
+        Effect::new(move |before: Option<Option<ChartRequest>>| {
+            let next = request.get();
+            let has_same_rows =
+                |before: ChartRequest| next.as_ref().is_some_and(|next| next.has_same_rows(&before));
+            if !before.flatten().is_some_and(has_same_rows) {
+                history.map.set(None);
+            }
+            if let Some(next) = next.clone().filter(|_| !document().hidden()) {
+                history.load(next, request);
+            }
+            next
+        });
+        history
+    }
+
+    /// Ignores the response if another chart was requested in the meantime.
+    fn load(self, request: ChartRequest, current: Memo<Option<ChartRequest>>) {
+        spawn_local(async move {
+            let ChartRequest { cluster, range, by } = &request;
+            let map = api::contention(cluster, *range, *by, MAX_ROWS).await;
+            let period = api::recorded_period(cluster).await;
+            let incidents = api::incidents(cluster, None, MAX_INCIDENTS).await;
+            if current.get_untracked().as_ref() != Some(&request) {
+                return;
+            }
+            self.incidents.set(incidents.map(|page| page.items).unwrap_or_default());
+            match map {
+                Ok(mut map) => {
+                    // Without a recording, an empty column does not mean that no client waited.
+                    let start = period.map_or(Some(map.from), |period| period.since);
+                    if start.is_none_or(|start| start > map.from) {
+                        let cause = text::NOTHING_RECORDED.to_owned();
+                        map.gaps.insert(0, RecordingGap { since: map.from, until: start, cause });
+                    }
+                    self.error.set(None);
+                    self.map.set(Some(map));
+                }
+                Err(error) => {
+                    self.error.set(Some(error.message()));
+                    self.map.set(None);
+                }
+            }
+        });
+    }
+
+    /// The moment in the past that the page shows. Tracks.
+    pub(crate) fn moment(self) -> Option<Timestamp> {
+        self.clock.moment.get()
+    }
+
+    /// The range of the chart. Tracks.
+    pub(crate) fn axis(self) -> TimeRange {
+        let loaded = self.map.with(|map| map.as_ref().map(|map| TimeRange { from: map.from, to: map.to }));
+        loaded.unwrap_or_else(|| self.range.get())
+    }
+
+    /// The gaps in the range of the chart. Tracks.
+    pub(crate) fn gaps(self) -> Vec<RecordingGap> {
+        self.map.with(|map| map.as_ref().map(|map| map.gaps.clone()).unwrap_or_default())
+    }
+
+    /// Tracks.
+    pub(crate) fn gap_at(self, at: Timestamp) -> Option<RecordingGap> {
+        let is_in = |gap: &RecordingGap| gap.since <= at && gap.until.is_none_or(|until| at < until);
+        self.gaps().into_iter().find(is_in)
+    }
+
+    /// One row of the map. Tracks.
+    pub(crate) fn row(self, name: &str) -> Option<ContentionRow> {
+        self.map.with(|map| map.as_ref()?.rows.iter().find(|row| row.name == name).cloned())
+    }
+
+    /// The time of one column of the map, without the future. Tracks.
+    pub(crate) fn column(self, index: usize) -> Option<TimeRange> {
+        let now = untrack(|| self.clock.present());
+        self.map.with(|map| {
+            let map = map.as_ref()?;
+            let from = Timestamp(map.from.0 + index as i64 * map.column_ms as i64);
+            Some(TimeRange { from, to: Timestamp(from.0 + map.column_ms as i64).min(now) })
+        })
+    }
+
+    /// Shows a moment in the past. The browser's history gets one entry, not one for each moment.
+    pub(crate) fn open(self, at: Timestamp) {
+        let Some(route) = self.router.route_untracked() else { return };
+        let is_rewound = route.rewound_to().is_some();
+        let at = at.min(untrack(|| self.clock.present()));
+        let next = route.with(MOMENT, &at.to_string());
+        if is_rewound { self.router.replace(next) } else { self.router.navigate(next) }
+    }
+
+    pub(crate) fn open_present(self) {
+        self.open(untrack(|| self.clock.present()));
+    }
+
+    /// Returns to the present. `false` if the page is live.
+    pub(crate) fn leave(self) -> bool {
+        let route = self.router.route_untracked().filter(|route| route.rewound_to().is_some());
+        route.map(|route| self.router.navigate(route.with(MOMENT, ""))).is_some()
+    }
+
+    /// Opens the next or previous change of the open lock, or of any lock.
+    pub(crate) fn step(self, forward: bool) {
+        let Some(route) = self.router.route_untracked() else { return };
+        let at = route.rewound_to().unwrap_or_else(|| untrack(|| self.clock.present()));
+        spawn_local(async move {
+            let lock = match &route.page {
+                Page::Lock(path) => Some(path.as_str()),
+                _ => None,
+            };
+            match api::history_step(&route.cluster, at, forward, lock).await {
+                Ok(HistoryStep { at: Some(at) }) => self.open(at),
+                Ok(_) => self.toasts.show_message(Level::Ok, text::no_further_change(forward).to_owned()),
+                Err(error) => self.toasts.show_message(Level::Warn, error.message()),
+            }
+        });
+    }
+}

@@ -1,0 +1,62 @@
+//! The colour theme, remembered in the browser.
+
+use leptos::prelude::*;
+
+const STORAGE_KEY: &str = "zooscope.theme";
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Theme {
+    #[default]
+    System,
+    Dark,
+    Light,
+}
+
+impl Theme {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::System => "system",
+            Self::Dark => "dark",
+            Self::Light => "light",
+        }
+    }
+
+    pub(crate) fn next(self) -> Self {
+        match self {
+            Self::System => Self::Dark,
+            Self::Dark => Self::Light,
+            Self::Light => Self::System,
+        }
+    }
+
+    fn load() -> Self {
+        match storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok().flatten()).as_deref() {
+            Some("dark") => Self::Dark,
+            Some("light") => Self::Light,
+            _ => Self::System,
+        }
+    }
+
+    fn apply(self) {
+        if let Some(storage) = storage() {
+            // Without storage the theme is still applied.
+            let _ = storage.set_item(STORAGE_KEY, self.name());
+        }
+        if let Some(root) = document().document_element() {
+            let _ = match self {
+                Self::System => root.remove_attribute("data-theme"),
+                Self::Dark | Self::Light => root.set_attribute("data-theme", self.name()),
+            };
+        }
+    }
+}
+
+pub(crate) fn theme() -> RwSignal<Theme> {
+    let theme = RwSignal::new(Theme::load());
+    Effect::new(move || theme.get().apply());
+    theme
+}
+
+fn storage() -> Option<web_sys::Storage> {
+    window().local_storage().ok().flatten()
+}

@@ -1,0 +1,56 @@
+//! Toasts: short messages in the corner.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+
+use crate::format::Level;
+
+const MAX_TOASTS: usize = 4;
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Toasts {
+    pub(crate) shown: RwSignal<Vec<Toast>>,
+    next: StoredValue<u32>,
+}
+
+pub(crate) type ToastAction = (&'static str, Callback<()>);
+
+#[derive(Clone)]
+pub(crate) struct Toast {
+    pub(crate) id: u32,
+    pub(crate) level: Level,
+    pub(crate) message: String,
+    pub(crate) action: Option<ToastAction>,
+}
+
+impl Toasts {
+    /// Disappears after six seconds if the level is `Ok`.
+    pub(crate) fn show_message(self, level: Level, message: String) {
+        self.show(level, message, None);
+    }
+
+    /// Returns the ID for [`Toasts::dismiss`].
+    pub(crate) fn show_with_action(self, level: Level, message: String, action: ToastAction) -> u32 {
+        self.show(level, message, Some(action))
+    }
+
+    fn show(self, level: Level, message: String, action: Option<ToastAction>) -> u32 {
+        let seconds = if action.is_some() { 20 } else { 6 };
+        let id = self.next.get_value();
+        self.next.set_value(id.wrapping_add(1));
+        self.shown.update(|shown| {
+            shown.push(Toast { id, level, message, action });
+            let excess = shown.len().saturating_sub(MAX_TOASTS);
+            shown.drain(..excess);
+        });
+        if level == Level::Ok {
+            set_timeout(move || self.dismiss(id), Duration::from_secs(seconds));
+        }
+        id
+    }
+
+    pub(crate) fn dismiss(self, id: u32) {
+        self.shown.update(|shown| shown.retain(|toast| toast.id != id));
+    }
+}

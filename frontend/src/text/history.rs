@@ -1,0 +1,134 @@
+//! The past: the time bar, timelines and incidents.
+
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::ContenderEnd;
+
+use crate::format::{format_duration, format_number, format_timestamp};
+use crate::text::{and_more, many};
+use crate::timeline::{LockMoment, TimeRange, WorstHold};
+
+pub const PAST_ACTIONS: &str = "Actions are disabled in the past. Press L to return to the present.";
+pub const NOTHING_RECORDED: &str = "The recording starts later.";
+pub const ITEMS_NOT_RECORDED: &str = "The history has the length of each queue, but not its items.";
+pub const CLIENTS_RECORDED: &str = "Client addresses are recorded once a minute.";
+pub const MAP_KEYS: &str = "Use the arrow keys to move, and Enter to open a time.";
+pub const TIMELINE_KEYS: &str =
+    "Use the arrow keys to move, plus and minus to zoom, and Enter to open the selected time.";
+pub const NO_INCIDENTS_BODY: &str =
+    "Problems that last longer than ten seconds appear here, with their time and the affected sessions.";
+pub const NO_CONTENDERS_BODY: &str = "No client held or awaited this lock in this time.";
+
+pub fn no_further_change(forward: bool) -> &'static str {
+    if forward { "There is no later change." } else { "There is no earlier change." }
+}
+
+/// `today, 7h 02m ago` or `2026-03-04, 2d 05h ago`
+pub fn day_and_age(at: Timestamp, now: Timestamp, offset_minutes: i64) -> String {
+    let day = |at: Timestamp| format_timestamp(at.0, offset_minutes)[..10].to_owned();
+    let day = if day(at) == day(now) { "today".to_owned() } else { day(at) };
+    format!("{day}, {} ago", format_duration(at.millis_until(now)))
+}
+
+/// `03:00 – 03:15`, with seconds for short ranges and with the day for long ones.
+pub fn time_range(range: TimeRange, offset_minutes: i64) -> String {
+    let part = match range.span_ms() {
+        ..600_000 => 11..19,
+        600_000..86_400_001 => 11..16,
+        _ => 5..16,
+    };
+    let time = |at: Timestamp| format_timestamp(at.0, offset_minutes)[part.clone()].to_owned();
+    format!("{} – {}", time(range.from), time(range.to))
+}
+
+/// `40 s`, `5 min` or `2 h`, for round values.
+pub fn round_duration(millis: u64) -> String {
+    match millis / 1_000 {
+        seconds if seconds >= 3_600 && seconds % 3_600 == 0 => format!("{} h", seconds / 3_600),
+        seconds if seconds >= 60 && seconds % 60 == 0 => format!("{} min", seconds / 60),
+        seconds => format!("{seconds} s"),
+    }
+}
+
+pub fn blocked_time(millis: u64) -> String {
+    match millis {
+        0 => "No client was blocked.".to_owned(),
+        _ => format!("Clients were blocked for {} in total.", format_duration(millis)),
+    }
+}
+
+pub fn worst_hold(hold: &WorstHold) -> String {
+    let length = format_duration(hold.span.0.millis_until(hold.span.1));
+    let clients = many(hold.waiters as u64, "client", "clients");
+    if hold.is_over {
+        format!("{} held this lock for {length} while {clients} waited", hold.client)
+    } else {
+        format!("{} has held this lock for {length} while {clients} waited", hold.client)
+    }
+}
+
+pub fn contender_end(end: ContenderEnd) -> &'static str {
+    match end {
+        ContenderEnd::Released => "released",
+        ContenderEnd::SessionEnded => "session ended",
+        ContenderEnd::ConsoleAction => "removed with this console",
+    }
+}
+
+/// `None` is a moment without data.
+pub fn lock_moment(moment: Option<&LockMoment>) -> String {
+    let Some(moment) = moment else { return "No data.".to_owned() };
+    let held = match moment.holders.as_slice() {
+        [] => "The lock is free.".to_owned(),
+        [one] => format!("{one} has held the lock for {}.", format_duration(moment.held_ms)),
+        [one, rest @ ..] => {
+            let others = and_more(rest.len() as u32);
+            format!("{one} {others} have held the lock for up to {}.", format_duration(moment.held_ms))
+        }
+    };
+    let longest = format_duration(moment.longest_wait_ms);
+    match moment.waiters {
+        0 => held,
+        1 => format!("{held} 1 client has been waiting for {longest}."),
+        count => format!("{held} {} clients wait, the longest for {longest}.", format_number(count as u64)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::timeline::HOUR_MS;
+
+    /// 2026-03-04 05:00:00 UTC.
+    const NOW: Timestamp = Timestamp(1_772_600_400_000);
+
+    #[test]
+    fn moment_has_its_day_and_age() {
+        let text = |hours: i64| day_and_age(Timestamp(NOW.0 - hours * HOUR_MS), NOW, 0);
+        assert_eq!(text(2), "today, 2h 00m ago");
+        assert_eq!(text(6), "2026-03-03, 6h 00m ago");
+    }
+
+    #[test]
+    fn long_ranges_have_days() {
+        let text = |span| time_range(TimeRange::ending_at(NOW, span), 0);
+        assert_eq!(text(60_000), "04:59:00 – 05:00:00");
+        assert_eq!(text(HOUR_MS), "04:00 – 05:00");
+        assert_eq!(text(48 * HOUR_MS), "03-02 05:00 – 03-04 05:00");
+    }
+
+    #[test]
+    fn lock_is_described_at_a_moment() {
+        assert_eq!(lock_moment(None), "No data.");
+        assert_eq!(lock_moment(Some(&LockMoment::default())), "The lock is free.");
+        let moment = LockMoment {
+            holders: vec!["ann".to_owned()],
+            held_ms: 210_000,
+            waiters: 19,
+            longest_wait_ms: 206_000,
+        };
+        assert_eq!(
+            lock_moment(Some(&moment)),
+            "ann has held the lock for 3m 30s. 19 clients wait, the longest for 3m 26s."
+        );
+    }
+}

@@ -1,0 +1,107 @@
+//! Users, permissions and approvals.
+
+use zooscope_protocol::api::{ApprovalBody, ApprovalState};
+use zooscope_protocol::auth::SignInError;
+use zooscope_protocol::{AuthMode, Environment, Role};
+
+// Sign-in.
+pub const SIGN_IN_PROXY_BODY: &str =
+    "This console expects its reverse proxy to sign users in. Open it through the proxy and try again.";
+pub const SIGN_IN_NONE_BODY: &str = "Everyone on this machine can use the console without signing in.";
+
+// User menu.
+pub const STEP_UP_BODY: &str = "Some actions require that you have confirmed your identity recently.";
+pub const STEP_UP_PROVIDER_BODY: &str = "Confirm your identity in the new tab, then come back and continue.";
+
+// Sessions.
+pub const SIGN_INS_BODY: &str =
+    "You are signed in at these places. End sessions that you don't recognise and change your password.";
+
+// Stopped actions.
+pub const FREEZE_BODY: &str = "Nobody can change any cluster until an administrator resumes actions. All users see your name and reason. Live data continues.";
+
+// Review dialog.
+pub const NEEDS_ANOTHER_BODY: &str =
+    "After an administrator or another approver has approved your request, you can execute the action.";
+pub const REQUEST_WAITS_BODY: &str = "An administrator or another approver decides. You can close this dialog: the request stays on the Approvals page.";
+pub const REJECTED_REQUEST: &str = "This request was rejected. Change the reason to make a new request.";
+
+// Approvals.
+pub const NO_APPROVALS_BODY: &str =
+    "Actions that need the approval of a second person appear here. Requests expire after ten minutes.";
+pub const CHANGED_SINCE_REQUEST: &str =
+    "This has changed since the request and cannot be approved. The requester must ask again.";
+
+/// Errors of the identity provider's redirect.
+pub fn sign_in_error(reason: SignInError) -> &'static str {
+    match reason {
+        SignInError::Unreachable => {
+            "The identity provider does not respond correctly. Try again, or check the console's log."
+        }
+        SignInError::Busy => "Too many sign-ins at the same time. Try again in a moment.",
+        SignInError::UnknownAttempt => {
+            "This sign-in has expired or was started in another browser. Sign in again."
+        }
+        SignInError::Refused => {
+            "The identity provider rejected the sign-in. Sign in again, or check the console's log."
+        }
+        SignInError::NoRole => "Your account has no role in this console. Ask an administrator.",
+        SignInError::Ended => "Your session has ended. Sign in again.",
+    }
+}
+
+pub fn signed_in_by(mode: AuthMode) -> &'static str {
+    match mode {
+        AuthMode::None => "sign-in is disabled on this machine",
+        AuthMode::Static => "signed in with a password",
+        AuthMode::Proxy => "signed in by the proxy, which also signs you out",
+        AuthMode::Oidc => "signed in by the identity provider",
+        AuthMode::Token => "signed in with a token",
+    }
+}
+
+pub fn role_description(role: Role) -> &'static str {
+    match role {
+        Role::Viewer => "read-only access",
+        Role::Operator => "can release locks and move items",
+        Role::Admin => "can execute all actions that the policy allows",
+    }
+}
+
+pub fn environment(environment: &Environment) -> Option<String> {
+    match &environment.label {
+        Some(label) if !label.trim().is_empty() => Some(label.clone()),
+        _ => environment.production.then(|| "production".to_owned()),
+    }
+}
+
+pub fn environment_hint(environment: &Environment) -> String {
+    let label = self::environment(environment).unwrap_or_default();
+    if environment.production {
+        format!("{label}: every action needs a reason and a confirmation.")
+    } else {
+        format!("Environment: {label}")
+    }
+}
+
+pub fn approval_state(state: ApprovalState) -> &'static str {
+    match state {
+        ApprovalState::Waiting => "waiting",
+        ApprovalState::Approved => "approved",
+        ApprovalState::Rejected => "rejected",
+    }
+}
+
+pub fn decision(request: &ApprovalBody) -> Option<String> {
+    let by = request.decided_by.as_deref()?;
+    let did = if request.state == ApprovalState::Rejected { "rejected" } else { "approved" };
+    Some(match &request.decided_why {
+        Some(reason) => format!("{by} {did} it: {reason}"),
+        None => format!("{by} {did} it."),
+    })
+}
+
+pub fn decided_toast(request: &ApprovalBody) -> String {
+    let did = if request.state == ApprovalState::Rejected { "Rejected" } else { "Approved" };
+    format!("{did} the request of {}", request.requested_by)
+}

@@ -1,0 +1,279 @@
+//! What a lock's timeline shows. Contenders that still exist end `now`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{ContenderEnd, LockTimeline, RecordedContender};
+
+use crate::format::contender_name;
+use crate::timeline::{Span, TimeRange, without_gaps};
+
+/// The row of one client.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lane {
+    pub client: String,
+    pub waits: Vec<Span>,
+    /// The parts of waits after the threshold.
+    pub long_waits: Vec<Span>,
+    pub holds: Vec<Span>,
+}
+
+/// The hold during which clients waited the longest in total.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorstHold {
+    pub client: String,
+    pub span: Span,
+    pub waiters: usize,
+    pub is_over: bool,
+    pub end: Option<ContenderEnd>,
+}
+
+/// The lock at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LockMoment {
+    /// The names of the holders.
+    pub holders: Vec<String>,
+    /// The longest time that one of them has had the lock.
+    pub held_ms: u64,
+    pub waiters: usize,
+    pub longest_wait_ms: u64,
+}
+
+fn wait(contender: &RecordedContender, now: Timestamp) -> Span {
+    (contender.joined, contender.acquired.or(contender.ended).unwrap_or(now))
+}
+
+fn hold(contender: &RecordedContender, now: Timestamp) -> Option<Span> {
+    Some((contender.acquired?, contender.ended.unwrap_or(now)))
+}
+
+fn length(span: Span) -> u64 {
+    span.0.millis_until(span.1)
+}
+
+fn overlap(one: Span, other: Span) -> u64 {
+    length((one.0.max(other.0), one.1.min(other.1)))
+}
+
+/// One lane for each client, in the order in which they queued for their longest wait.
+pub fn lanes(timeline: &LockTimeline, now: Timestamp) -> Vec<Lane> {
+    let mut clients: BTreeMap<String, Vec<&RecordedContender>> = BTreeMap::new();
+    for contender in &timeline.contenders {
+        clients.entry(contender_name(contender)).or_default().push(contender);
+    }
+    let mut lanes: Vec<(Timestamp, Lane)> = clients
+        .into_iter()
+        .map(|(client, contenders)| {
+            let longest = contenders.iter().max_by_key(|contender| length(wait(contender, now)));
+            let joined = longest.map(|contender| contender.joined).unwrap_or_default();
+            (joined, lane(timeline, client, &contenders, now))
+        })
+        .collect();
+    lanes.sort_by_key(|(joined, _)| *joined);
+    lanes.into_iter().map(|(_, lane)| lane).collect()
+}
+
+fn lane(timeline: &LockTimeline, client: String, contenders: &[&RecordedContender], now: Timestamp) -> Lane {
+    let mut lane = Lane { client, ..Lane::default() };
+    for contender in contenders {
+        let (joined, end) = wait(contender, now);
+        let threshold = timeline.long_wait_ms.and_then(|millis| i64::try_from(millis).ok());
+        let is_long_from = threshold.map_or(end, |threshold| Timestamp(joined.0.saturating_add(threshold)));
+        if joined < end {
+            lane.waits.extend(without_gaps((joined, end.min(is_long_from)), &timeline.gaps));
+        }
+        if is_long_from < end {
+            lane.long_waits.extend(without_gaps((is_long_from, end), &timeline.gaps));
+        }
+        let holds = hold(contender, now).into_iter();
+        lane.holds.extend(holds.flat_map(|hold| without_gaps(hold, &timeline.gaps)));
+    }
+    lane
+}
+
+/// All holds, sorted by their start.
+pub fn holds(timeline: &LockTimeline, now: Timestamp) -> Vec<Span> {
+    let holds = timeline.contenders.iter().filter_map(|contender| hold(contender, now));
+    let mut holds: Vec<Span> = holds.flat_map(|hold| without_gaps(hold, &timeline.gaps)).collect();
+    holds.sort_unstable();
+    holds
+}
+
+/// The sides of the bars that have room for a name, and the names of their holders.
+pub fn hold_names(timeline: &LockTimeline, range: TimeRange, now: Timestamp) -> Vec<((f64, f64), String)> {
+    const MIN_WIDTH: f64 = 90.0;
+    let bar = |contender: &RecordedContender| {
+        let (start, end) = hold(contender, now)?;
+        let sides = (range.position(start), range.position(end));
+        (sides.1 - sides.0 >= MIN_WIDTH).then(|| (sides, contender_name(contender)))
+    };
+    timeline.contenders.iter().filter_map(bar).collect()
+}
+
+/// `None` if no client waited for a holder.
+pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> {
+    let waits: Vec<Span> = timeline.contenders.iter().map(|contender| wait(contender, now)).collect();
+    let blocked =
+        |hold: Span| waits.iter().map(move |wait| overlap(hold, *wait)).filter(|millis| *millis > 0);
+    let holds = timeline.contenders.iter().filter_map(|contender| Some((contender, hold(contender, now)?)));
+    let (contender, span) = holds.max_by_key(|(_, span)| blocked(*span).sum::<u64>())?;
+    let waiters = blocked(span).count();
+    (waiters > 0).then(|| WorstHold {
+        client: contender_name(contender),
+        span,
+        waiters,
+        is_over: contender.ended.is_some(),
+        end: contender.end,
+    })
+}
+
+/// `None` in a gap.
+pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
+    let in_gap = timeline.gaps.iter().any(|gap| gap.since <= at && gap.until.is_none_or(|until| at < until));
+    if in_gap {
+        return None;
+    }
+    let present = timeline
+        .contenders
+        .iter()
+        .filter(|contender| contender.joined <= at && contender.ended.is_none_or(|ended| at < ended));
+    let mut moment = LockMoment::default();
+    for contender in present {
+        match contender.acquired.filter(|acquired| *acquired <= at) {
+            Some(acquired) => {
+                moment.holders.push(contender_name(contender));
+                moment.held_ms = moment.held_ms.max(acquired.millis_until(at));
+            }
+            None => {
+                moment.waiters += 1;
+                moment.longest_wait_ms = moment.longest_wait_ms.max(contender.joined.millis_until(at));
+            }
+        }
+    }
+    Some(moment)
+}
+
+/// The middle of the longest time in which the most clients waited. `None` if no client waited.
+pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timestamp> {
+    let range = (timeline.from, timeline.to.min(now));
+    let waits = timeline.contenders.iter().map(|contender| wait(contender, now));
+    let waits = waits.filter(|wait| overlap(range, *wait) > 0);
+    let changes = waits.flat_map(|(start, end)| [(start.max(range.0), 1), (end.min(range.1), -1)]);
+    let mut changes: Vec<(Timestamp, i32)> = changes.collect();
+    changes.sort_unstable();
+    let mut waiters = 0;
+    let periods = changes.windows(2).map(|pair| {
+        waiters += pair[0].1;
+        (waiters, length((pair[0].0, pair[1].0)), Reverse(pair[0].0))
+    });
+    let busy = periods.filter(|(waiters, length, _)| *waiters > 0 && *length > 0);
+    let (_, length, Reverse(start)) = busy.max()?;
+    Some(Timestamp(start.0 + length as i64 / 2))
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::history::{LockDurations, RecordingGap};
+    use zooscope_protocol::{LockMode, ZnodePath};
+
+    use super::*;
+
+    const NOW: Timestamp = Timestamp(1_000);
+
+    fn contender(client: &str, joined: i64, acquired: Option<i64>, ended: Option<i64>) -> RecordedContender {
+        RecordedContender {
+            name: format!("{client}-{joined}"),
+            mode: LockMode::Exclusive,
+            session: None,
+            identity: Some(client.to_owned()),
+            client: None,
+            joined: Timestamp(joined),
+            acquired: acquired.map(Timestamp),
+            ended: ended.map(Timestamp),
+            end: ended.map(|_| ContenderEnd::Released),
+            observed: true,
+        }
+    }
+
+    /// ann holds from 100 to 700; bob waits from 200, cid from 300.
+    fn timeline() -> LockTimeline {
+        LockTimeline {
+            path: ZnodePath::root(),
+            from: Timestamp(0),
+            to: NOW,
+            contenders: vec![
+                contender("cid", 10, Some(10), Some(20)),
+                contender("ann", 100, Some(100), Some(700)),
+                contender("bob", 200, Some(700), Some(800)),
+                contender("cid", 300, Some(800), None),
+            ],
+            left_out: 0,
+            gaps: Vec::new(),
+            durations: LockDurations::default(),
+            long_wait_ms: Some(400),
+        }
+    }
+
+    fn span(start: i64, end: i64) -> Span {
+        (Timestamp(start), Timestamp(end))
+    }
+
+    #[test]
+    fn lanes_are_in_queue_order() {
+        let lanes = lanes(&timeline(), NOW);
+        let clients: Vec<&str> = lanes.iter().map(|lane| lane.client.as_str()).collect();
+        assert_eq!(clients, ["ann", "bob", "cid"]);
+        assert_eq!(lanes[1].waits, [span(200, 600)]);
+        assert_eq!(lanes[1].long_waits, [span(600, 700)]);
+        assert_eq!(lanes[2].holds, [span(10, 20), span(800, 1_000)]);
+    }
+
+    #[test]
+    fn lanes_have_holes_at_gaps() {
+        let gap =
+            RecordingGap { since: Timestamp(400), until: Some(Timestamp(500)), cause: "restart".to_owned() };
+        let timeline = LockTimeline { gaps: vec![gap], long_wait_ms: None, ..timeline() };
+        let lanes = lanes(&timeline, NOW);
+        assert_eq!(lanes[0].holds, [span(100, 400), span(500, 700)]);
+        assert_eq!(lanes[1].waits, [span(200, 400), span(500, 700)]);
+        assert!(lanes[1].long_waits.is_empty());
+        assert_eq!(lock_at(&timeline, Timestamp(450)), None);
+        assert!(lock_at(&timeline, Timestamp(500)).is_some());
+    }
+
+    #[test]
+    fn only_wide_bars_have_names() {
+        let range = TimeRange { from: Timestamp(0), to: NOW };
+        let names = hold_names(&timeline(), range, NOW);
+        let names: Vec<&str> = names.iter().map(|(_, name)| name.as_str()).collect();
+        assert_eq!(names, ["ann", "bob", "cid"]);
+    }
+
+    #[test]
+    fn worst_hold_blocks_the_most() {
+        let worst = worst_hold(&timeline(), NOW).unwrap();
+        assert_eq!((worst.client.as_str(), worst.waiters), ("ann", 2));
+        assert_eq!((worst.span, worst.is_over), (span(100, 700), true));
+        let calm =
+            LockTimeline { contenders: vec![contender("ann", 100, Some(100), Some(700))], ..timeline() };
+        assert_eq!(worst_hold(&calm, NOW), None);
+    }
+
+    #[test]
+    fn lock_has_holders_and_waiters_at_a_moment() {
+        let moment = lock_at(&timeline(), Timestamp(350)).unwrap();
+        assert_eq!((moment.holders.as_slice(), moment.held_ms), (&["ann".to_owned()][..], 250));
+        assert_eq!((moment.waiters, moment.longest_wait_ms), (2, 150));
+        assert_eq!(lock_at(&timeline(), Timestamp(50)), Some(LockMoment::default()));
+    }
+
+    #[test]
+    fn busiest_moment_has_the_most_waiters() {
+        assert_eq!(busiest_moment(&timeline(), NOW), Some(Timestamp(500)));
+        let later = LockTimeline { from: Timestamp(750), ..timeline() };
+        assert_eq!(busiest_moment(&later, NOW), Some(Timestamp(775)));
+        let calm = LockTimeline { from: Timestamp(900), ..timeline() };
+        assert_eq!(busiest_moment(&calm, NOW), None);
+    }
+}

@@ -1,0 +1,162 @@
+//! Pixel coordinates of nodes and edges.
+
+use crate::wait_graph::{Cell, Layout};
+
+pub const NODE_WIDTH: f64 = 184.0;
+pub const NODE_HEIGHT: f64 = 46.0;
+const CELL_SIZE: (f64, f64) = (288.0, 66.0);
+const MARGIN: f64 = 20.0;
+/// Space below the nodes for edges that close a cycle.
+const BACK_EDGE_DEPTH: f64 = 10.0;
+
+pub fn node_position(cell: Cell) -> (f64, f64) {
+    (MARGIN + cell.column as f64 * CELL_SIZE.0, MARGIN + cell.row as f64 * CELL_SIZE.1)
+}
+
+pub fn diagram_size(layout: &Layout) -> (f64, f64) {
+    let last = Cell { column: layout.columns.saturating_sub(1), row: layout.rows.saturating_sub(1) };
+    let (x, y) = node_position(last);
+    let extra_height = if layout.back_edges.is_empty() { 0.0 } else { BACK_EDGE_DEPTH };
+    (x + NODE_WIDTH + MARGIN, y + NODE_HEIGHT + MARGIN + extra_height)
+}
+
+/// Returns the `d` attribute of the edge from waiter to blocker, and the position of its label.
+pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f64, f64)) {
+    let ((bx, distance), (wx, wy)) = (node_position(blocker), node_position(waiter));
+    if is_back_edge {
+        // Run below both nodes, so that the cycle is visible.
+        let (from, to) = (wx + NODE_WIDTH / 2.0, bx + NODE_WIDTH / 2.0);
+        let (bottom, top) = (wy + NODE_HEIGHT, distance + NODE_HEIGHT);
+        // Between two rows.
+        let bottom_line = bottom.max(top) + BACK_EDGE_DEPTH;
+        let path = format!(
+            "M{from} {bottom}V{}Q{from} {bottom_line} {} {bottom_line}H{}Q{to} {bottom_line} {to} {}V{}",
+            bottom_line - 5.0,
+            from + corner_radius(from, to),
+            to - corner_radius(from, to),
+            bottom_line - 5.0,
+            top + 3.0
+        );
+        return (path, ((from + to) / 2.0, bottom_line + 4.0));
+    }
+    let (from, to) = ((wx, wy + NODE_HEIGHT / 2.0), (bx + NODE_WIDTH + 3.0, distance + NODE_HEIGHT / 2.0));
+    let bend = (CELL_SIZE.0 - NODE_WIDTH) * 0.5;
+    let path = format!(
+        "M{} {}C{} {} {} {} {} {}",
+        from.0,
+        from.1,
+        from.0 - bend,
+        from.1,
+        to.0 + bend,
+        to.1,
+        to.0,
+        to.1
+    );
+    (path, (from.0 - bend, from.1 - 7.0))
+}
+
+fn corner_radius(from: f64, to: f64) -> f64 {
+    5.0_f64.min((to - from).abs() / 2.0).copysign(to - from)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct PanZoom {
+    pub x: f64,
+    pub y: f64,
+    pub scale: f64,
+}
+
+impl PanZoom {
+    const SCALE_RANGE: (f64, f64) = (0.2, 2.0);
+
+    pub const IDENTITY: Self = Self { x: 0.0, y: 0.0, scale: 1.0 };
+
+    /// Shows the whole diagram in `window`, at a scale between `least` and 1.
+    pub fn fit(diagram: (f64, f64), window: (f64, f64), min_scale: f64) -> Self {
+        let scale = (window.0 / diagram.0).min(window.1 / diagram.1);
+        let scale = if scale.is_finite() { scale.clamp(min_scale, 1.0) } else { 1.0 };
+        Self { scale, ..Self::IDENTITY }
+    }
+
+    pub fn panned(self, distance: (f64, f64)) -> Self {
+        Self { x: self.x + distance.0, y: self.y + distance.1, ..self }
+    }
+
+    /// Keeps the point `at` of the window in place.
+    pub fn zoomed(self, factor: f64, point: (f64, f64)) -> Self {
+        let scale = (self.scale * factor).clamp(Self::SCALE_RANGE.0, Self::SCALE_RANGE.1);
+        let ratio = scale / self.scale;
+        Self { x: point.0 - (point.0 - self.x) * ratio, y: point.1 - (point.1 - self.y) * ratio, scale }
+    }
+
+    /// Moves as little as possible to show `cell`.
+    pub fn revealing(self, cell: Cell, window: (f64, f64)) -> Self {
+        let (x, y) = node_position(cell);
+        let shift = |start: f64, size: f64, offset: f64, window: f64| {
+            let (start, end) =
+                (start * self.scale + offset - MARGIN, (start + size) * self.scale + offset + MARGIN);
+            if start < 0.0 {
+                -start
+            } else if end > window {
+                (window - end).max(-start)
+            } else {
+                0.0
+            }
+        };
+        self.panned((shift(x, NODE_WIDTH, self.x, window.0), shift(y, NODE_HEIGHT, self.y, window.1)))
+    }
+}
+
+/// Removes the middle of a name with more than `most` characters.
+pub fn truncate_middle(name: &str, max_length: usize) -> String {
+    let count = name.chars().count();
+    if count <= max_length {
+        return name.to_owned();
+    }
+    let tail = max_length / 2;
+    let head: String = name.chars().take(max_length.saturating_sub(tail + 1)).collect();
+    let tail: String = name.chars().skip(count - tail).collect();
+    format!("{head}…{tail}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fit_never_enlarges() {
+        assert_eq!(PanZoom::fit((1000.0, 100.0), (500.0, 400.0), 0.2).scale, 0.5);
+        assert_eq!(PanZoom::fit((100.0, 100.0), (500.0, 400.0), 0.2).scale, 1.0);
+        assert_eq!(PanZoom::fit((9000.0, 100.0), (500.0, 400.0), 0.6).scale, 0.6);
+        assert_eq!(PanZoom::fit((0.0, 0.0), (0.0, 0.0), 0.2).scale, 1.0);
+    }
+
+    #[test]
+    fn zooming_keeps_the_point_under_the_pointer() {
+        let pan_zoom = PanZoom { x: 10.0, y: 20.0, scale: 1.0 }.zoomed(1.5, (100.0, 80.0));
+        assert_eq!(pan_zoom, PanZoom { x: -35.0, y: -10.0, scale: 1.5 });
+        assert_eq!(PanZoom::IDENTITY.zoomed(100.0, (0.0, 0.0)).scale, 2.0);
+    }
+
+    #[test]
+    fn selected_node_is_revealed() {
+        let cell = Cell { column: 4, row: 0 };
+        let pan_zoom = PanZoom::IDENTITY.revealing(cell, (800.0, 400.0));
+        let (x, _) = node_position(cell);
+        assert_eq!(x + pan_zoom.x + NODE_WIDTH + MARGIN, 800.0);
+        assert_eq!(pan_zoom.revealing(cell, (800.0, 400.0)), pan_zoom);
+    }
+
+    #[test]
+    fn back_edge_runs_between_rows() {
+        let (path, label) = edge_path(Cell { column: 2, row: 0 }, Cell { column: 0, row: 0 }, true);
+        assert_eq!(path, "M112 66V71Q112 76 117 76H683Q688 76 688 71V69");
+        assert!(label.1 < node_position(Cell { column: 0, row: 1 }).1);
+    }
+
+    #[test]
+    fn long_names_are_truncated_in_the_middle() {
+        assert_eq!(truncate_middle("worker-7", 17), "worker-7");
+        assert_eq!(truncate_middle("ip-10-2-0-7.eu-west-1.internal", 11), "ip-10…ernal");
+    }
+}

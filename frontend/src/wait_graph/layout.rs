@@ -1,0 +1,316 @@
+//! Assigns columns and rows to nodes.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use crate::wait_graph::{Cell, Diagram, Edge, Layout, Node, OutgoingEdges};
+
+/// Nodes of the previous layout keep their row if possible.
+pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
+    let next = diagram.outgoing_edges();
+    let (order, sorted, back_edges) = depth_first(diagram, &next);
+    let column = columns(&sorted, &next, &back_edges);
+
+    let mut grid = Grid::default();
+    // Place known nodes first, so that new ones don't move them. Start again if most cells are empty.
+    let is_dense = |previous: &&Layout| previous.rows <= 2 * diagram.nodes.len().max(4);
+    if let Some(previous) = previous.filter(is_dense) {
+        for key in &order {
+            if let Some(cell) = previous.cells.get(*key) {
+                grid.place(key, Cell { column: column[*key], row: cell.row });
+            }
+        }
+    }
+    let mut blocker: HashMap<&Node, &Node> = HashMap::new();
+    for key in &order {
+        for edge in next.get(*key).into_iter().flatten().filter(|edge| !back_edges.contains(**edge)) {
+            blocker.entry(&edge.to).or_insert(key);
+        }
+    }
+    for key in &order {
+        if !grid.cells.contains_key(*key) {
+            let blocker_row =
+                blocker.get(*key).and_then(|blocker| grid.cells.get(*blocker)).map(|cell| cell.row);
+            grid.place_new(key, column[*key], blocker_row);
+        }
+    }
+    let size = |read: fn(&Cell) -> usize| grid.cells.values().map(|cell| read(cell) + 1).max().unwrap_or(0);
+    Layout {
+        columns: size(|cell| cell.column),
+        rows: size(|cell| cell.row),
+        back_edges: back_edges.into_iter().cloned().collect(),
+        cells: grid.cells,
+    }
+}
+
+/// Returns all nodes as they are found, the same with all blockers before their waiters, and the edges that close a
+/// cycle.
+fn depth_first<'a>(
+    diagram: &'a Diagram,
+    next: &OutgoingEdges<'a>,
+) -> (Vec<&'a Node>, Vec<&'a Node>, BTreeSet<&'a Edge>) {
+    let (mut order, mut sorted) = (Vec::new(), Vec::new());
+    let mut back_edges = BTreeSet::new();
+    let mut open: HashSet<&Node> = HashSet::new();
+    let mut seen: HashSet<&Node> = HashSet::new();
+    // Start a cycle at its smallest session, so that the layout is stable.
+    let mut rest: Vec<&Node> = diagram.nodes.iter().collect();
+    rest.sort();
+    let mut stack: Vec<(&Node, usize)> = Vec::new();
+    let first = diagram.deadlocked.iter().filter(|key| diagram.nodes.contains(key));
+    for start in first.chain(diagram.roots()).chain(rest) {
+        if !seen.insert(start) {
+            continue;
+        }
+        order.push(start);
+        open.insert(start);
+        stack.push((start, 0));
+        while let Some((key, at)) = stack.pop() {
+            let Some(edge) = next.get(key).and_then(|edges| edges.get(at)) else {
+                open.remove(key);
+                sorted.push(key);
+                continue;
+            };
+            stack.push((key, at + 1));
+            if open.contains(&edge.to) {
+                back_edges.insert(*edge);
+            } else if seen.insert(&edge.to) {
+                order.push(&edge.to);
+                open.insert(&edge.to);
+                stack.push((&edge.to, 0));
+            }
+        }
+    }
+    sorted.reverse();
+    (order, sorted, back_edges)
+}
+
+/// Each node is one column to the right of its last blocker.
+fn columns<'a>(
+    sorted: &[&'a Node],
+    next: &OutgoingEdges<'a>,
+    back_edges: &BTreeSet<&Edge>,
+) -> HashMap<&'a Node, usize> {
+    let mut columns: HashMap<&Node, usize> = HashMap::new();
+    for key in sorted {
+        let own_column = *columns.entry(key).or_default();
+        for edge in next.get(key).into_iter().flatten().filter(|edge| !back_edges.contains(**edge)) {
+            let column = columns.entry(&edge.to).or_default();
+            *column = (*column).max(own_column + 1);
+        }
+    }
+    columns
+}
+
+#[derive(Default)]
+struct Grid {
+    cells: BTreeMap<Node, Cell>,
+    occupied: HashSet<Cell>,
+    /// The last occupied column of each row.
+    last_column: Vec<Option<usize>>,
+}
+
+impl Grid {
+    fn place(&mut self, key: &Node, cell: Cell) {
+        if self.occupied.insert(cell) {
+            if self.last_column.len() <= cell.row {
+                self.last_column.resize(cell.row + 1, None);
+            }
+            self.last_column[cell.row] = self.last_column[cell.row].max(Some(cell.column));
+            self.cells.insert(key.clone(), cell);
+        }
+    }
+
+    /// Uses the first row, starting at the blocker's, that is empty from `column` on.
+    fn place_new(&mut self, key: &Node, column: usize, blocker_row: Option<usize>) {
+        let first = blocker_row.unwrap_or(0);
+        let is_free = |row: &usize| match self.last_column.get(*row) {
+            Some(Some(last)) => *last < column,
+            _ => true,
+        };
+        let row = (first..=self.last_column.len().max(first))
+            .find(is_free)
+            .unwrap_or(self.last_column.len().max(first));
+        self.place(key, Cell { column, row });
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    Left,
+    Right,
+    Up,
+    Down,
+}
+
+/// All nodes that wait for `key`, directly or indirectly, and `key` itself.
+pub fn transitive_waiters(diagram: &Diagram, key: &Node) -> BTreeSet<Node> {
+    let next = diagram.outgoing_edges();
+    let mut found = BTreeSet::from([key.clone()]);
+    let mut open = vec![key];
+    while let Some(at) = open.pop() {
+        for edge in next.get(at).into_iter().flatten() {
+            if found.insert(edge.to.clone()) {
+                open.push(&edge.to);
+            }
+        }
+    }
+    found
+}
+
+pub fn nearest_node(layout: &Layout, key: &Node, direction: Direction) -> Option<Node> {
+    let current = *layout.cells.get(key)?;
+    let distance = |cell: &Cell| {
+        let (column, row) = (cell.column.abs_diff(current.column), cell.row.abs_diff(current.row));
+        match direction {
+            Direction::Left if cell.column < current.column => Some((column, row)),
+            Direction::Right if cell.column > current.column => Some((column, row)),
+            Direction::Up if cell.row < current.row => Some((row, column)),
+            Direction::Down if cell.row > current.row => Some((row, column)),
+            _ => None,
+        }
+    };
+    let candidates = layout.cells.iter().filter_map(|(key, cell)| Some((distance(cell)?, *cell, key)));
+    candidates.min().map(|(_, _, key)| key.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use zooscope_protocol::SessionId;
+
+    use super::*;
+    use crate::wait_graph::{build_diagram, graph_of_edges};
+
+    fn diagram(edges: &[(i64, i64, &str)]) -> Diagram {
+        build_diagram(&graph_of_edges(edges), &BTreeSet::new(), &BTreeSet::new())
+    }
+
+    fn cell(layout: &Layout, session: i64) -> (usize, usize) {
+        let cell = layout.cells[&Node::Session(SessionId(session))];
+        (cell.column, cell.row)
+    }
+
+    #[test]
+    fn blockers_stand_to_the_left() {
+        let layout = compute_layout(&diagram(&[(2, 1, "a"), (3, 2, "a"), (4, 1, "b")]), None);
+        assert_eq!([1, 2, 3, 4].map(|session| cell(&layout, session)), [(0, 0), (1, 0), (2, 0), (1, 1)]);
+        assert_eq!((layout.columns, layout.rows), (3, 2));
+    }
+
+    #[test]
+    fn nodes_never_overlap() {
+        let mut edges = Vec::new();
+        for at in 1..120_i64 {
+            edges.push((at, at * 7 % at, "a"));
+            edges.push((at, at / 2, "b"));
+        }
+        let layout = compute_layout(&diagram(&edges), None);
+        let cells: BTreeSet<Cell> = layout.cells.values().copied().collect();
+        assert_eq!(cells.len(), layout.cells.len());
+    }
+
+    #[test]
+    fn each_root_has_its_own_rows() {
+        let layout =
+            compute_layout(&diagram(&[(2, 1, "a"), (3, 1, "a"), (12, 11, "b"), (13, 12, "b")]), None);
+        assert_eq!(cell(&layout, 1).1, 0);
+        assert_eq!(cell(&layout, 11), (0, 2));
+        assert_eq!(cell(&layout, 13), (2, 2));
+    }
+
+    #[test]
+    fn deadlock_has_one_back_edge() {
+        let layout = compute_layout(&diagram(&[(1, 2, "a"), (2, 3, "b"), (3, 1, "c")]), None);
+        assert_eq!(layout.back_edges.len(), 1);
+        assert_eq!(layout.columns, 3);
+        let back_edges = layout.back_edges.first().unwrap();
+        assert_eq!(back_edges.to, Node::Session(SessionId(1)));
+    }
+
+    #[test]
+    fn deadlock_comes_first_in_one_row() {
+        let mut graph =
+            graph_of_edges(&[(9, 8, "z"), (1, 2, "a"), (2, 3, "b"), (3, 1, "c"), (0, 2, "b"), (4, 1, "c")]);
+        for node in &mut graph.sessions {
+            node.deadlocked = (1..=3).contains(&node.session.0);
+        }
+        let layout = compute_layout(&build_diagram(&graph, &BTreeSet::new(), &BTreeSet::new()), None);
+        assert_eq!([1, 3, 2].map(|session| cell(&layout, session)), [(0, 0), (1, 0), (2, 0)]);
+        assert!(cell(&layout, 8).1 > 0);
+    }
+
+    #[test]
+    fn remaining_nodes_keep_their_row() {
+        let previous = compute_layout(&diagram(&[(2, 1, "a"), (3, 1, "b"), (12, 11, "c")]), None);
+        // Session 2 has left, session 4 waits for 1, and 10 blocks 11.
+        let after = compute_layout(
+            &diagram(&[(3, 1, "b"), (4, 1, "a"), (11, 10, "d"), (12, 11, "c")]),
+            Some(&previous),
+        );
+        assert_eq!(cell(&after, 1), cell(&previous, 1));
+        assert_eq!(cell(&after, 3), cell(&previous, 3));
+        assert_eq!(cell(&after, 12).1, cell(&previous, 12).1);
+        assert_eq!(cell(&after, 11), (1, cell(&previous, 11).1));
+    }
+
+    #[test]
+    fn waiter_moves_left_in_its_row() {
+        let previous = compute_layout(&diagram(&[(2, 1, "a"), (3, 2, "a")]), None);
+        let after = compute_layout(&diagram(&[(3, 2, "a")]), Some(&previous));
+        assert_eq!(cell(&after, 2), (0, 0));
+        assert_eq!(cell(&after, 3), (1, 0));
+    }
+
+    #[test]
+    fn sparse_layout_is_recomputed() {
+        let many: Vec<_> = (0..40).map(|at| (at * 2 + 1, at * 2, "a")).collect();
+        let previous = compute_layout(&diagram(&many), None);
+        let after = compute_layout(&diagram(&[(79, 78, "a")]), Some(&previous));
+        assert_eq!(cell(&after, 78), (0, 0));
+    }
+
+    #[test]
+    fn layout_is_deterministic() {
+        let edges: Vec<_> = (1..=60).map(|at| (at, at / 2, "a")).collect();
+        let mut reversed = edges.clone();
+        reversed.reverse();
+        let layout = compute_layout(&diagram(&edges), None);
+        assert_eq!(layout, compute_layout(&diagram(&reversed), None));
+        assert_eq!(layout, compute_layout(&diagram(&edges), Some(&layout)));
+    }
+
+    #[test]
+    fn long_chain_fits_one_row() {
+        let edges: Vec<_> = (1..400).map(|at| (at, at - 1, if at % 5 == 0 { "a" } else { "b" })).collect();
+        let layout = compute_layout(&diagram(&edges), None);
+        assert_eq!(layout.rows, 1);
+        assert!(layout.columns > 100);
+    }
+
+    fn node(session: i64) -> Node {
+        Node::Session(SessionId(session))
+    }
+
+    #[test]
+    fn transitive_waiters_end_in_a_cycle() {
+        let graph = graph_of_edges(&[(2, 1, "a"), (3, 2, "b"), (1, 3, "c"), (4, 3, "b"), (9, 8, "d")]);
+        let diagram = build_diagram(&graph, &BTreeSet::new(), &BTreeSet::new());
+        let sessions = |key| {
+            transitive_waiters(&diagram, &node(key)).into_iter().filter_map(|key| key.session()).count()
+        };
+        assert_eq!(sessions(1), 4);
+        assert_eq!(sessions(4), 1);
+        assert_eq!(sessions(8), 2);
+    }
+
+    #[test]
+    fn arrows_select_nearest_node() {
+        let graph = graph_of_edges(&[(2, 1, "a"), (3, 1, "a"), (4, 3, "b")]);
+        let layout = compute_layout(&build_diagram(&graph, &BTreeSet::new(), &BTreeSet::new()), None);
+        assert_eq!(nearest_node(&layout, &node(1), Direction::Right), Some(node(2)));
+        assert_eq!(nearest_node(&layout, &node(2), Direction::Down), Some(node(3)));
+        assert_eq!(nearest_node(&layout, &node(4), Direction::Left), Some(node(3)));
+        assert_eq!(nearest_node(&layout, &node(1), Direction::Up), None);
+    }
+}
