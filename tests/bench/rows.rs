@@ -1,4 +1,4 @@
-//! The rows of the table: how large, against what, and what must be reached.
+//! The rows of the table.
 
 mod change;
 mod screens;
@@ -8,17 +8,29 @@ mod tree;
 use std::error::Error;
 use std::time::Duration;
 
-use harness::settle;
+use harness::wait;
 
 use crate::table::Row;
 
-/// The rows, in the order in which they are measured.
-pub(crate) const NAMES: [&str; 11] =
-    ["screens", "caches", "wide", "latency", "rate", "crowd", "change", "scan", "rescan", "polite", "memory"];
-/// The word with which this program reads a tree and does nothing else.
-pub(crate) const WALK: &str = "walk-a-tree";
+/// In the order in which they are measured.
+pub(crate) const ROWS: [&str; 12] = [
+    "screens",
+    "caches",
+    "directory",
+    "latency",
+    "writes",
+    "browsers",
+    "change",
+    "scan",
+    "rescan",
+    "search",
+    "impact",
+    "memory",
+];
+/// With this argument the program reads a tree and exits: the reference for a scan.
+pub(crate) const WALK_COMMAND: &str = "walk-a-tree";
 
-/// Measures the wanted rows, or all, and says each as it comes.
+/// Measures the selected rows, or all, and prints each when it is ready.
 pub(crate) async fn measure(wanted: &[String]) -> Result<Vec<Row>, Box<dyn Error>> {
     let is_wanted = |name: &str| wanted.is_empty() || wanted.iter().any(|row| row == name);
     let mut rows = Vec::new();
@@ -30,53 +42,48 @@ pub(crate) async fn measure(wanted: &[String]) -> Result<Vec<Row>, Box<dyn Error
         found(screens::rows().await?);
     }
     if is_wanted("caches") {
-        found(tree::caches().await?);
+        found(tree::library_caches().await?);
     }
-    if is_wanted("wide") {
-        found(tree::wide().await?);
+    if is_wanted("directory") {
+        found(tree::large_directory().await?);
     }
     if is_wanted("latency") {
         found(stream::latency().await?);
     }
-    if is_wanted("rate") {
-        found(stream::rate().await?);
+    if is_wanted("writes") {
+        found(stream::write_rate().await?);
     }
-    if is_wanted("crowd") {
-        found(stream::crowd().await?);
+    if is_wanted("browsers") {
+        found(stream::many_browsers().await?);
     }
     if is_wanted("change") {
         found(change::rows());
     }
-    if ["scan", "rescan", "polite", "memory"].into_iter().any(is_wanted) {
-        found(tree::million(is_wanted).await?);
+    if ["scan", "rescan", "search", "impact", "memory"].into_iter().any(is_wanted) {
+        found(tree::large_tree(is_wanted).await?);
     }
     Ok(rows)
 }
 
-/// How large the trees are: all of a million, or as a variable says.
-fn znodes() -> usize {
-    settle::count("ZOOSCOPE_BENCH_ZNODES", 1_000_000) as usize
+fn znode_count() -> usize {
+    wait::env_count("ZOOSCOPE_BENCH_ZNODES", 1_000_000) as usize
 }
 
-/// How long what lasts is measured.
-fn span() -> Duration {
-    settle::seconds("ZOOSCOPE_BENCH_SECONDS", 60)
+fn measurement_time() -> Duration {
+    wait::env_seconds("ZOOSCOPE_BENCH_SECONDS", 60)
 }
 
-/// A count with its thousands apart.
-fn thousands(number: usize) -> String {
+fn format_count(number: usize) -> String {
     let digits = number.to_string();
     let groups: Vec<&str> =
         digits.as_bytes().rchunks(3).rev().filter_map(|group| std::str::from_utf8(group).ok()).collect();
     groups.join(",")
 }
 
-/// Seconds, for what takes some.
-fn seconds(duration: Duration) -> String {
+fn format_seconds(duration: Duration) -> String {
     format!("{:.2} s", duration.as_secs_f64())
 }
 
-/// Bytes as MiB.
-fn mebibytes(bytes: u64) -> String {
+fn format_mebibytes(bytes: u64) -> String {
     format!("{:.0} MiB", bytes as f64 / 1_048_576.0)
 }

@@ -1,32 +1,40 @@
-//! The one table of all measurements: on the screen, and as Markdown.
+//! Prints the measurements as text and Markdown.
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::{fs, io};
 
-/// Between these lines of a Markdown file the table is put.
+/// The table goes between these lines of a Markdown file.
 const MARKERS: (&str, &str) = ("<!-- bench: begin -->", "<!-- bench: end -->");
-/// What each column tells.
-const HEAD: [&str; 6] = ["what", "measured", "reference", "ratio", "must reach", ""];
+const COLUMNS: [&str; 6] = ["what", "measured", "reference", "ratio", "target", ""];
 
-/// One measurement.
 #[derive(Debug, Clone)]
 pub(crate) struct Row {
-    /// What was measured.
-    pub(crate) what: String,
-    /// The console's figure.
-    pub(crate) measured: String,
-    /// The figure that it is held against, of the same run.
-    pub(crate) reference: String,
-    /// The one by the other.
-    pub(crate) ratio: Option<f64>,
-    /// The target.
-    pub(crate) must: String,
-    /// Whether it was met.
-    pub(crate) met: bool,
+    name: String,
+    measured: String,
+    /// From the same run.
+    reference: String,
+    /// Measured divided by reference.
+    ratio: Option<f64>,
+    target: String,
+    met: bool,
 }
 
 impl Row {
+    pub(crate) fn new(
+        name: impl Into<String>,
+        measured: String,
+        target: impl Into<String>,
+        met: bool,
+    ) -> Self {
+        let (name, target) = (name.into(), target.into());
+        Self { name, measured, reference: String::new(), ratio: None, target, met }
+    }
+
+    pub(crate) fn with_reference(self, reference: String, ratio: Option<f64>) -> Self {
+        Self { reference, ratio, ..self }
+    }
+
     fn cells(&self) -> [String; 6] {
         let ratio = self.ratio.map_or_else(String::new, |ratio| match ratio {
             ..10.0 => format!("{ratio:.2}"),
@@ -34,32 +42,30 @@ impl Row {
         });
         let met = if self.met { "met" } else { "missed" };
         [
-            self.what.clone(),
+            self.name.clone(),
             self.measured.clone(),
             self.reference.clone(),
             ratio,
-            self.must.clone(),
+            self.target.clone(),
             met.to_owned(),
         ]
     }
 }
 
-/// The table as Markdown, with what it was measured on.
 pub(crate) fn markdown(rows: &[Row], machine: &str) -> String {
     let mut text =
-        format!("Measured on {machine}.\n\n| {} |\n|{}\n", HEAD.join(" | "), "---|".repeat(HEAD.len()));
+        format!("Measured on {machine}.\n\n| {} |\n|{}\n", COLUMNS.join(" | "), "---|".repeat(COLUMNS.len()));
     for row in rows {
         let _ = writeln!(text, "| {} |", row.cells().join(" | "));
     }
     text
 }
 
-/// The table for a terminal.
 pub(crate) fn plain(rows: &[Row]) -> String {
     let lines: Vec<[String; 6]> =
-        std::iter::once(HEAD.map(str::to_owned)).chain(rows.iter().map(Row::cells)).collect();
+        std::iter::once(COLUMNS.map(str::to_owned)).chain(rows.iter().map(Row::cells)).collect();
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..HEAD.len()).map(width).collect();
+    let widths: Vec<usize> = (0..COLUMNS.len()).map(width).collect();
     lines.iter().fold(String::new(), |mut text, line| {
         let cells = line.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
         let _ = writeln!(text, "{}", cells.collect::<Vec<_>>().join("  ").trim_end());
@@ -67,11 +73,7 @@ pub(crate) fn plain(rows: &[Row]) -> String {
     })
 }
 
-/// Puts a text between the markers of a file.
-///
-/// # Errors
-/// When the file cannot be read or written, or has no markers.
-pub(crate) fn put_between_markers(file: &Path, table: &str) -> io::Result<()> {
+pub(crate) fn replace_between_markers(file: &Path, table: &str) -> io::Result<()> {
     let text = fs::read_to_string(file)?;
     let begin = text.find(MARKERS.0).map(|at| at + MARKERS.0.len());
     let end = text.find(MARKERS.1);
@@ -80,7 +82,7 @@ pub(crate) fn put_between_markers(file: &Path, table: &str) -> io::Result<()> {
             fs::write(file, format!("{}\n\n{table}\n{}", &text[..begin], &text[end..]))
         }
         _ => Err(io::Error::other(format!(
-            "{} has no place for the table: write `{}` and `{}` into it, a line each",
+            "{} has no place for the table: add the lines `{}` and `{}`",
             file.display(),
             MARKERS.0,
             MARKERS.1
@@ -88,8 +90,7 @@ pub(crate) fn put_between_markers(file: &Path, table: &str) -> io::Result<()> {
     }
 }
 
-/// What the measurements were made on.
-pub(crate) fn machine() -> String {
+pub(crate) fn describe_machine() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let field = |text: &str, name: &str| {
         let value = text.lines().find(|line| line.starts_with(name))?.split(':').nth(1)?;
@@ -105,7 +106,7 @@ pub(crate) fn machine() -> String {
     let load = read("/proc/loadavg");
     let load = load.split(' ').next().unwrap_or_default();
     format!(
-        "{cores} cores of {model}{memory}, Linux {}, ZooKeeper and console and clients all on it (load before: {load})",
+        "{cores} cores of {model}{memory}, Linux {}, everything on one machine (load before: {load})",
         kernel.trim()
     )
 }

@@ -1,22 +1,22 @@
-//! The audit log's screen: what was done is there, can be filtered, opened, and taken away.
+//! The audit page.
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::console::{CLUSTER, encode};
-use harness::scene::Scene;
-use harness::{Console, eventually, zookeeper};
+use harness::console::{CLUSTER, encode_query};
+use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, create_sequential};
+use harness::{Console, Fixture};
 use serde_json::json;
-use zookeeper_client::{Acls, Client, CreateMode};
-use zooscope_protocol::api::{AuditEntry, Execute};
-use zooscope_protocol::{Action, Outcome, Plan, Target, ZnodePath};
+use zookeeper_client::Client;
+use zooscope_protocol::api::{AuditEntry, ExecuteRequest};
+use zooscope_protocol::{Action, Outcome, Target};
 
-use crate::desk::open;
-use crate::looks::look;
+use crate::appearance::check_appearance;
+use crate::helpers::open_screen;
 
 const ROW: &str = "[data-testid=audit-row]";
 const ENTRY: &str = "[data-testid=entry-page]";
 
-/// Releases the persistent holder of a declared lock, and returns the id in the audit log.
+/// Releases the persistent holder of a declared lock, and returns the audit id.
 async fn release(
     console: &Console,
     client: &Client,
@@ -24,27 +24,11 @@ async fn release(
     reason: &str,
     ticket: Option<&str>,
 ) -> String {
-    let options = CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
-    let prefix = format!("{lock}/m-");
     let data = br#"{"owner":"billing-7","since":"03:12"}"#;
-    let (_, sequence) = client.create(&prefix, data, &options).await.unwrap();
-    let path = format!("{prefix}{sequence}");
-    let plan = eventually("the lock can be released", std::time::Duration::from_secs(10), async || {
-        let node = console.node(&path).await.ok_or("no znode")?;
-        let action = Action::Release(Target {
-            path: ZnodePath::parse(&path).unwrap(),
-            czxid: node.stat.czxid,
-            version: node.stat.version,
-            session: None,
-        });
-        console.plan(&action).await.map_err(|_| "no plan")
-    })
-    .await;
-    execute(console, &plan, reason, ticket).await
-}
-
-async fn execute(console: &Console, plan: &Plan, reason: &str, ticket: Option<&str>) -> String {
-    let request = Execute {
+    create_sequential(client, &PERSISTENT_SEQUENTIAL, &format!("{lock}/m-"), data).await;
+    let holder = console.wait_for_holder(lock).await;
+    let plan = console.plan(&Action::Release(Target::from(&holder))).await.unwrap();
+    let request = ExecuteRequest {
         reason: reason.to_owned(),
         idempotency_key: plan.digest[..32].to_owned(),
         confirm: plan.confirm.expected.clone(),
@@ -55,9 +39,9 @@ async fn execute(console: &Console, plan: &Plan, reason: &str, ticket: Option<&s
     executed.audit_id
 }
 
-async fn until_ids(browser: &Browser, wanted: &[&str]) {
+async fn wait_for_entries(browser: &Browser, wanted: &[&str]) {
     browser
-        .until(&format!("the entries are {wanted:?}"), async || {
+        .wait_for(&format!("the entries are {wanted:?}"), async || {
             let found = browser.attributes(ROW, "data-id").await;
             if found == wanted { Ok(()) } else { Err(found) }
         })
@@ -65,14 +49,14 @@ async fn until_ids(browser: &Browser, wanted: &[&str]) {
 }
 
 #[tokio::test]
-async fn what_was_done_is_told_filtered_opened_and_exported() {
-    let Some(scene) = Scene::start().await else { return };
+async fn audit_entries_are_filtered_opened_and_exported() {
+    let Some(fixture) = Fixture::start().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let console = &scene.console;
-    let client = zookeeper::client(&scene.zookeeper.connect()).await;
-    open(&browser, console, "audit").await;
-    browser.until_text("main", "that nothing was done", |text| text.contains("Nothing was done yet")).await;
-    look(&browser, "empty-audit").await;
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    open_screen(&browser, console, "audit").await;
+    browser.wait_for_text("main", "an empty log", |text| text.contains("No actions yet")).await;
+    check_appearance(&browser, "empty-audit").await;
 
     let locks = json!({
         "name": "billing", "path": "/billing/locks/*", "kind": "mutex", "members": r"m-(?<sequence>-?\d+)", "persistent": true,
@@ -81,16 +65,16 @@ async fn what_was_done_is_told_filtered_opened_and_exported() {
     for lock in ["invoices", "dunning"] {
         zookeeper::put(&client, &format!("/billing/locks/{lock}"), b"").await;
     }
-    let why = "held by a worker that was stopped\r\n<b>at three</b>";
-    let first = release(console, &client, "/billing/locks/invoices", why, Some("OPS-4711")).await;
+    let reason = "held by a worker that was stopped\r\n<b>at three</b>";
+    let first = release(console, &client, "/billing/locks/invoices", reason, Some("OPS-4711")).await;
     let second =
         release(console, &client, "/billing/locks/dunning", "stuck since the deployment", None).await;
     let refused = console.delete("/recipes/none").await;
     assert_eq!(refused.status, 404);
 
-    // Without being asked anew, the newest first.
+    // The page updates itself.
     browser
-        .until("four entries", async || {
+        .wait_for("four entries", async || {
             let ids = browser.attributes(ROW, "data-id").await;
             if ids.len() == 4 { Ok(()) } else { Err(ids) }
         })
@@ -98,54 +82,52 @@ async fn what_was_done_is_told_filtered_opened_and_exported() {
     let outcomes = browser.attributes(ROW, "data-outcome").await;
     assert_eq!(outcomes, ["refused", "done", "done", "done"]);
     let text = browser.text("main").await;
-    for told in ["OPS-4711", "held by a worker", "Release", "Recipes", "loopback", "refused"] {
-        assert!(text.contains(told), "{told}: {text}");
+    for reported in ["OPS-4711", "held by a worker", "Release", "Recipes", "loopback", "refused"] {
+        assert!(text.contains(reported), "{reported}: {text}");
     }
-    look(&browser, "audit").await;
+    check_appearance(&browser, "audit").await;
 
-    // The filters are in the address.
     browser.fill("filter", "ops-4711").await;
-    until_ids(&browser, &[&first]).await;
-    browser.keys(&Key::Escape.to_string()).await;
-    browser.press_on(".audit-filters .segment:nth-child(3)").await;
+    wait_for_entries(&browser, &[&first]).await;
+    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.click_selector(".audit-filters .segment:nth-child(3)").await;
     browser
-        .until("only what was refused", async || {
+        .wait_for("only refused actions", async || {
             let outcomes = browser.attributes(ROW, "data-outcome").await;
             if outcomes == ["refused"] { Ok(()) } else { Err(outcomes) }
         })
         .await;
     let address = browser.script("return location.search").await;
     assert_eq!(address, json!("?outcome=refused"));
-    open(&browser, console, &format!("audit?kind=release&path={}", encode("/billing/locks"))).await;
-    until_ids(&browser, &[&second, &first]).await;
-    browser.press("audit-chip-path").await;
-    until_ids(&browser, &[&second, &first]).await;
-    open(&browser, console, "audit?to=2020-01-01").await;
-    browser.until_text("main", "that nothing passes", |text| text.contains("Nothing found")).await;
+    open_screen(&browser, console, &format!("audit?kind=release&path={}", encode_query("/billing/locks")))
+        .await;
+    wait_for_entries(&browser, &[&second, &first]).await;
+    browser.click("audit-chip-path").await;
+    wait_for_entries(&browser, &[&second, &first]).await;
+    open_screen(&browser, console, "audit?to=2020-01-01").await;
+    browser.wait_for_text("main", "no results", |text| text.contains("No results")).await;
 
-    // With the keyboard to an entry and back.
-    open(&browser, console, "audit?kind=release").await;
-    until_ids(&browser, &[&second, &first]).await;
-    browser.keys(&format!("jj{}", Key::Enter)).await;
-    browser.until_attribute(ENTRY, "data-id", &first).await;
-    let told = browser.until_text(ENTRY, "the whole entry", |text| text.contains("OPS-4711")).await;
+    open_screen(&browser, console, "audit?kind=release").await;
+    wait_for_entries(&browser, &[&second, &first]).await;
+    browser.type_keys(&format!("jj{}", Key::Enter)).await;
+    browser.wait_for_attribute(ENTRY, "data-id", &first).await;
+    let reported = browser.wait_for_text(ENTRY, "all details", |text| text.contains("OPS-4711")).await;
     for part in [
         "Delete",
         "/billing/locks/invoices",
         "billing-7",
         "czxid",
-        "What was there before",
-        "before",
-        "after",
+        "Before the action",
+        "started",
+        "finished",
     ] {
-        assert!(told.contains(part), "{part}: {told}");
+        assert!(reported.contains(part), "{part}: {reported}");
     }
-    assert!(told.contains("<b>at three</b>"), "as text: {told}");
-    look(&browser, "audit-entry").await;
-    browser.keys(&Key::Escape.to_string()).await;
-    browser.until_gone(ENTRY).await;
+    assert!(reported.contains("<b>at three</b>"), "the reason is shown as text: {reported}");
+    check_appearance(&browser, "audit-entry").await;
+    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.wait_until_gone(ENTRY).await;
 
-    // What is exported is what passes the filters.
     let href = browser.attribute("[data-testid=export-json]", "href").await.unwrap();
     let reply = console.get(href.strip_prefix("/api/v1").unwrap()).await;
     assert_eq!(reply.status, 200, "{}", reply.text);

@@ -1,125 +1,120 @@
-//! Many items at once: marked, set aside, looked at where they were set aside, and put back.
+//! Actions on many items.
 
 use std::time::Duration;
 
 use harness::browser::Browser;
-use harness::{Peer, confirmed, eventually, zookeeper};
+use harness::{confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::bulk::BulkRequest;
 
-use crate::SCENE;
-use crate::desk::{focus, open, paths, row, there, until_paths};
-use crate::looks::look;
+use crate::FIXTURE;
+use crate::appearance::check_appearance;
+use crate::helpers::{click_in_row, open_screen, row_paths, row_selector, wait_for_focus, wait_for_rows};
 
 const QUEUE: &str = "/bulk/mail";
 const ENTRIES: &str = "/bulk/mail/entries";
-const LETTERS: &str = "/bulk/mail-dead-letter";
+const DEAD_LETTERS: &str = "/bulk/mail-dead-letter";
 const DIALOG: &str = "[data-testid=bulk-dialog]";
 const PROGRESS: &str = "[data-testid=bulk-progress]";
 
 #[tokio::test]
-async fn marked_items_are_set_aside_and_put_back() {
-    let Some(scene) = SCENE.get().await else { return };
-    let connect = scene.zookeeper.connect();
-    let Some(kazoo) = there(Peer::kazoo(&connect).await) else { return };
+async fn marked_items_are_dead_lettered_and_replayed() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let observer = zookeeper::client(&connect).await;
-    kazoo.client("producer").await;
-    kazoo.make("producer", "mail", "LockingQueue", QUEUE, json!({})).await;
+    let observer = fixture.client().await;
+    kazoo.connect_client("producer").await;
+    kazoo.create("producer", "mail", "LockingQueue", QUEUE, json!({})).await;
     for data in ["poison one", "good", "poison two", "poison three"] {
-        kazoo.ask(json!({"do": "put", "object": "mail", "data": data})).await;
+        kazoo.put("mail", data).await;
     }
-    let mut items = zookeeper::members(&observer, ENTRIES, 4).await;
-    items.sort();
-    open(&browser, &scene.console, &format!("queue?path={QUEUE}")).await;
-    until_paths(&browser, "item", &items.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    let items = zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
+    open_screen(&browser, &fixture.console, &format!("queue?path={QUEUE}")).await;
+    wait_for_rows(&browser, "item", &items).await;
 
-    // The filter leaves three of them, and one press and a key mark them all.
     browser.fill("item-filter", "no such item").await;
-    browser.press("clear-filter").await;
+    browser.click("clear-filter").await;
     browser.find("[data-testid=item-row]").await;
     browser.fill("item-filter", "POISON").await;
-    until_paths(&browser, "item", &[&items[0], &items[2], &items[3]]).await;
-    browser.press_on(&format!("{} [data-testid=item-mark]", row("item", &items[0]))).await;
-    browser.until_text("[data-testid=bulk-count]", "one mark", |text| text == "1 marked").await;
-    browser.script(&format!("document.querySelector({:?}).focus()", row("item", &items[3]))).await;
-    browser.keys("X").await;
-    browser.until_text("[data-testid=bulk-count]", "a range", |text| text == "3 marked").await;
+    wait_for_rows(&browser, "item", &[&items[0], &items[2], &items[3]]).await;
+    click_in_row(&browser, "item", &items[0], "item-mark").await;
+    browser.wait_for_text("[data-testid=bulk-count]", "one mark", |text| text == "1 selected").await;
+    browser.script(&format!("document.querySelector({:?}).focus()", row_selector("item", &items[3]))).await;
+    browser.type_keys("X").await;
+    browser.wait_for_text("[data-testid=bulk-count]", "a range", |text| text == "3 selected").await;
 
-    browser.press("bulk-dead_letter").await;
-    browser.until_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
-    browser
-        .until("the reason has the focus", async || focus(&browser, "[data-testid=bulk-reason]").await)
-        .await;
-    look(&browser, "bulk").await;
+    browser.click("bulk-dead_letter").await;
+    browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
+    wait_for_focus(&browser, "[data-testid=bulk-reason]").await;
+    check_appearance(&browser, "bulk").await;
     browser.fill("bulk-reason", "they break the worker").await;
-    assert!(!browser.is_enabled("[data-testid=bulk-execute]").await, "nothing is confirmed yet");
+    assert!(!browser.is_enabled("[data-testid=bulk-execute]").await, "the confirmation is missing");
     browser.fill("bulk-confirm", "3").await;
-    browser.press("bulk-execute").await;
-    browser.until_attribute(PROGRESS, "data-state", "done").await;
-    browser.until_text("[data-testid=bulk-done]", "three are done", |text| text == "3").await;
+    browser.click("bulk-execute").await;
+    browser.wait_for_attribute(PROGRESS, "data-state", "done").await;
+    browser.wait_for_text("[data-testid=bulk-done]", "three items", |text| text == "3").await;
     assert_eq!(browser.count("[data-testid=bulk-result]").await, 3);
-    look(&browser, "bulk-done").await;
-    browser.press("bulk-close").await;
-    browser.until_gone(DIALOG).await;
-    assert_eq!(zookeeper::members(&observer, ENTRIES, 1).await, [items[1].as_str()]);
+    check_appearance(&browser, "bulk-done").await;
+    browser.click("bulk-close").await;
+    browser.wait_until_gone(DIALOG).await;
+    assert_eq!(zookeeper::wait_for_children(&observer, ENTRIES, 1).await, [items[1].as_str()]);
 
-    open(&browser, &scene.console, &format!("queue?path={LETTERS}")).await;
+    open_screen(&browser, &fixture.console, &format!("queue?path={DEAD_LETTERS}")).await;
     let letters = browser
-        .until("three letters", async || match paths(&browser, "item").await {
+        .wait_for("three letters", async || match row_paths(&browser, "item").await {
             letters if letters.len() == 3 => Ok(letters),
             letters => Err(letters),
         })
         .await;
-    let first = row("item", &letters[0]);
-    let said = browser.text(&format!("{first} .c-preview")).await;
-    assert_eq!(said, "they break the worker");
-    browser.press_on(&format!("{first} .c-name")).await;
-    browser.until_text("[data-testid=letter]", "where it was", |text| text.contains(&items[0])).await;
+    let first = row_selector("item", &letters[0]);
+    let preview = browser.text(&format!("{first} .c-preview")).await;
+    assert_eq!(preview, "they break the worker");
+    browser.click_selector(&format!("{first} .c-name")).await;
+    browser.wait_for_text("[data-testid=letter]", "the original path", |text| text.contains(&items[0])).await;
 
-    look(&browser, "letters").await;
-    browser.press("mark-all").await;
-    browser.until_text("[data-testid=bulk-count]", "all are marked", |text| text == "3 marked").await;
-    browser.press("bulk-replay").await;
-    browser.until_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
+    check_appearance(&browser, "letters").await;
+    browser.click("mark-all").await;
+    browser.wait_for_text("[data-testid=bulk-count]", "three marks", |text| text == "3 selected").await;
+    browser.click("bulk-replay").await;
+    browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
     browser.fill("bulk-reason", "the worker is mended").await;
     browser.fill("bulk-confirm", "3").await;
-    browser.press("bulk-execute").await;
-    browser.until_attribute(PROGRESS, "data-state", "done").await;
-    browser.until_text("[data-testid=bulk-done]", "three are back", |text| text == "3").await;
+    browser.click("bulk-execute").await;
+    browser.wait_for_attribute(PROGRESS, "data-state", "done").await;
+    browser.wait_for_text("[data-testid=bulk-done]", "three items", |text| text == "3").await;
     let mut back = Vec::new();
-    for name in zookeeper::members(&observer, ENTRIES, 4).await {
+    for name in zookeeper::wait_for_children(&observer, ENTRIES, 4).await {
         let data = observer.get_data(&format!("{ENTRIES}/{name}")).await.unwrap().0;
         back.push(String::from_utf8(data).unwrap());
     }
     back.sort();
-    assert_eq!(back, ["good", "poison one", "poison three", "poison two"], "each is there once");
+    assert_eq!(back, ["good", "poison one", "poison three", "poison two"], "every item exists once");
     browser.close().await;
 }
 
 #[tokio::test]
-async fn a_bulk_that_goes_on_is_found_again_by_a_page_that_was_loaded_anew() {
-    let Some(scene) = SCENE.get().await else { return };
-    let observer = zookeeper::client(&scene.zookeeper.connect()).await;
+async fn running_bulk_is_shown_after_page_reload() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let observer = fixture.client().await;
     let queue = "/bulk/long";
-    zookeeper::fill(&observer, queue, "entry-100-0000", 8_000, b"a letter").await;
+    zookeeper::create_children(&observer, queue, "entry-100-0000", 8_000, b"a letter").await;
     let request: BulkRequest =
         serde_json::from_value(json!({"action": {"type": "requeue"}, "select": {"queue": queue}})).unwrap();
-    let plan = eventually("all items are seen", Duration::from_secs(30), async || {
-        match scene.console.plan_bulk(&request).await {
+    let plan = eventually("all items are in the plan", Duration::from_secs(30), async || {
+        match fixture.console.plan_bulk(&request).await {
             Ok(plan) if plan.count == 8_000 => Ok(plan),
             other => Err(other.map(|plan| plan.count)),
         }
     })
     .await;
-    // It must not be over when the page is there.
+    // The action must still be running when the page opens.
     let Some(browser) = Browser::start().await else { return };
-    let execute = confirmed(&plan.confirm.expected, "found-again");
-    scene.console.begin_bulk(&plan.digest, &execute).await.unwrap();
-    open(&browser, &scene.console, "queues").await;
-    browser.press("toast-lead").await;
-    browser.until_attribute(PROGRESS, "data-state", "running").await;
-    browser.press("bulk-stop").await;
-    browser.until_attribute(PROGRESS, "data-state", "stopped").await;
+    let execute = confirmation(&plan.confirm.expected, "found-again");
+    fixture.console.start_bulk(&plan.digest, &execute).await.unwrap();
+    open_screen(&browser, &fixture.console, "queues").await;
+    browser.click("toast-lead").await;
+    browser.wait_for_attribute(PROGRESS, "data-state", "running").await;
+    browser.click("bulk-stop").await;
+    browser.wait_for_attribute(PROGRESS, "data-state", "stopped").await;
     browser.close().await;
 }

@@ -1,89 +1,102 @@
-//! What cannot be trusted says so, and nothing can be done on it; what comes back is live again by itself.
+//! Lost connections are shown, and actions are disabled meanwhile.
 
 use std::time::Duration;
 
+use harness::Console;
 use harness::browser::Browser;
 use harness::proxy::Proxy;
-use harness::{Console, Peer, zookeeper};
 use serde_json::json;
 
-use crate::SCENE;
-use crate::desk::{EXECUTE, SHEET, live, open, read_plan, row, there};
+use crate::FIXTURE;
+use crate::helpers::{EXECUTE, PLAN_DIALOG, open_screen, plan_text, row_selector, wait_until_live};
 
 const LOCK: &str = "/connection/lock";
 const STATE: &str = "[data-testid=connection-state]";
 
 #[tokio::test]
-async fn a_lost_connection_is_shown_and_comes_back() {
-    let Some(scene) = SCENE.get().await else { return };
-    let connect = scene.zookeeper.connect();
-    let Some(kazoo) = there(Peer::kazoo(&connect).await) else { return };
+async fn lost_connection_is_shown_and_recovers() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let observer = zookeeper::client(&connect).await;
+    let observer = fixture.client().await;
     let proxy = Proxy::start(&connect).await;
     let mut console = Console::start(&proxy.connect()).await;
-    console.live(Duration::from_secs(20)).await;
-    let session = kazoo.client("ann").await;
-    kazoo.client("bob").await;
+    console.wait_until_live(Duration::from_secs(20)).await;
+    let session = kazoo.connect_client("ann").await;
+    kazoo.connect_client("bob").await;
     for name in ["ann", "bob"] {
-        kazoo.make(name, name, "Lock", LOCK, json!({})).await;
+        kazoo.create(name, name, "Lock", LOCK, json!({})).await;
     }
-    kazoo.line_up(&observer, LOCK, &["ann", "bob"]).await;
-    open(&browser, &console, "locks?q=/connection/").await;
-    let button = format!("{} [data-testid=release-button]", row("lock", LOCK));
-    browser.until_enabled(&button, true).await;
+    kazoo.queue_up(&observer, LOCK, &["ann", "bob"]).await;
+    open_screen(&browser, &console, "locks?q=/connection/").await;
+    let button = format!("{} [data-testid=release-button]", row_selector("lock", LOCK));
+    browser.wait_until_enabled(&button, true).await;
 
-    // ZooKeeper is lost.
+    // ZooKeeper is unreachable.
     proxy.cut();
-    browser.until_attribute(STATE, "data-state", "stale").await;
-    browser.until_enabled(&button, false).await;
-    let why = browser.attribute(&format!("{} .action", row("lock", LOCK)), "title").await;
-    assert!(why.as_ref().is_some_and(|why| why.starts_with("Not while the connection is “stale")), "{why:?}");
-    let shown = browser.text(&row("lock", LOCK)).await;
-    assert!(shown.contains("ann") && shown.contains("bob"), "what was known stays: {shown}");
-    assert_eq!(browser.count(".app.stale").await, 1, "and is told from what is true");
+    browser.wait_for_attribute(STATE, "data-state", "stale").await;
+    browser.wait_until_enabled(&button, false).await;
+    let reason = browser.attribute(&format!("{} .action", row_selector("lock", LOCK)), "title").await;
+    assert!(
+        reason
+            .as_ref()
+            .is_some_and(|reason| reason.starts_with("Not available while the connection is “stale")),
+        "{reason:?}"
+    );
+    let shown = browser.text(&row_selector("lock", LOCK)).await;
+    assert!(shown.contains("ann") && shown.contains("bob"), "the last known state is still shown: {shown}");
+    assert_eq!(browser.count(".app.stale").await, 1, "the page is marked as stale");
     kazoo.release("ann").await.unwrap();
     proxy.heal();
-    live(&browser).await;
-    browser.until_text(&format!("{} .c-holder", row("lock", LOCK)), "the truth", |text| text == "bob").await;
-    browser.until_enabled(&button, true).await;
+    wait_until_live(&browser).await;
+    browser
+        .wait_for_text(&format!("{} .c-holder", row_selector("lock", LOCK)), "the current holder", |text| {
+            text == "bob"
+        })
+        .await;
+    browser.wait_until_enabled(&button, true).await;
 
-    // A review sheet that is open meanwhile locks too.
-    browser.press_on(&button).await;
-    read_plan(&browser).await;
-    let bob = kazoo.report().await.object("bob").unwrap().session.clone();
+    // An open plan dialog is disabled too.
+    browser.click_selector(&button).await;
+    plan_text(&browser).await;
+    let bob = kazoo.report().await.get("bob").unwrap().session.clone();
     assert_ne!(bob, session);
     browser.fill("plan-reason", "it is stuck").await;
     browser.fill("plan-confirm", "lock").await;
-    browser.until_enabled(EXECUTE, true).await;
+    browser.wait_until_enabled(EXECUTE, true).await;
     proxy.cut();
-    browser.until_enabled(EXECUTE, false).await;
-    browser.until_text(SHEET, "why", |text| text.contains("Not while the connection is")).await;
+    browser.wait_until_enabled(EXECUTE, false).await;
+    browser
+        .wait_for_text(PLAN_DIALOG, "why", |text| text.contains("Not available while the connection is"))
+        .await;
     proxy.heal();
-    browser.until_enabled(EXECUTE, true).await;
-    browser.press_on(&format!("{SHEET} [aria-label=Close]")).await;
-    browser.until_gone(SHEET).await;
+    browser.wait_until_enabled(EXECUTE, true).await;
+    browser.click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]")).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
 
-    // The console is lost.
-    console.kill9();
-    browser.until_attribute(STATE, "data-state", "lost").await;
-    browser.until_text(STATE, "for how long", |text| text.contains("console lost · stale")).await;
-    browser.until_enabled(&button, false).await;
-    assert!(browser.text(&row("lock", LOCK)).await.contains("bob"), "what was known stays");
+    // The console is down.
+    console.kill();
+    browser.wait_for_attribute(STATE, "data-state", "lost").await;
+    browser.wait_for_text(STATE, "the age of the data", |text| text.contains("disconnected · stale")).await;
+    browser.wait_until_enabled(&button, false).await;
+    assert!(
+        browser.text(&row_selector("lock", LOCK)).await.contains("bob"),
+        "the last known state is still shown"
+    );
     console.restart().await;
-    live(&browser).await;
-    browser.until_enabled(&button, true).await;
-    // A browser writes each connection that it cannot make on its console, whatever the page does.
-    browser.forgive().await;
+    wait_until_live(&browser).await;
+    browser.wait_until_enabled(&button, true).await;
+    // The browser logs each failed connection.
+    browser.clear_console_errors().await;
 
-    // The network is lost.
-    browser.offline(true).await;
-    browser.until_attribute(STATE, "data-state", "offline").await;
-    browser.until_enabled(&button, false).await;
-    browser.offline(false).await;
-    live(&browser).await;
-    // It writes those on its console too.
-    browser.forgive().await;
-    browser.until_enabled(&button, true).await;
+    // The network is down.
+    browser.set_offline(true).await;
+    browser.wait_for_attribute(STATE, "data-state", "offline").await;
+    browser.wait_until_enabled(&button, false).await;
+    browser.set_offline(false).await;
+    wait_until_live(&browser).await;
+    browser.clear_console_errors().await;
+    browser.wait_until_enabled(&button, true).await;
     browser.close().await;
 }

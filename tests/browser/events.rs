@@ -1,72 +1,118 @@
-//! The feed of events: it follows, it can be filtered, and it stands still while somebody reads.
+//! The events page.
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::zookeeper;
 
-use crate::SCENE;
-use crate::desk::{a_while, open, paths};
+use crate::FIXTURE;
+use crate::helpers::{confirm_plan, open_screen, row_paths, short_pause, tab_to, wait_for_rows};
 
-const NEW: &str = "[data-testid=new-events]";
+const NEW_EVENTS: &str = "[data-testid=new-events]";
 
 #[tokio::test]
-async fn events_are_followed_filtered_paused_and_resumed() {
-    let Some(scene) = SCENE.get().await else { return };
+async fn events_are_filtered_and_paused() {
+    let Some(fixture) = FIXTURE.get().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let client = zookeeper::client(&scene.zookeeper.connect()).await;
+    let client = fixture.client().await;
     zookeeper::put(&client, "/events/a", b"").await;
-    open(&browser, &scene.console, "events?q=path:/events/**").await;
-    top(&browser, "/events/a", "created").await;
+    open_screen(&browser, &fixture.console, "events?q=path:/events/**").await;
+    wait_for_newest(&browser, "/events/a", "created").await;
     client.set_data("/events/a", b"data", None).await.unwrap();
-    top(&browser, "/events/a", "changed").await;
+    wait_for_newest(&browser, "/events/a", "changed").await;
     client.delete("/events/a", None).await.unwrap();
-    top(&browser, "/events/a", "deleted").await;
+    wait_for_newest(&browser, "/events/a", "deleted").await;
 
-    // By kind, by a word, by what means nothing.
     browser.fill("filter", "path:/events/** type:deleted").await;
     browser
-        .until("only what was deleted", async || {
+        .wait_for("only deletions", async || {
             let kinds = browser.attributes("[data-testid=event-row]", "data-kind").await;
             if kinds == ["deleted"] { Ok(()) } else { Err(kinds) }
         })
         .await;
-    browser.until_attribute(".segments .segment:nth-child(3)", "aria-pressed", "true").await;
-    browser.press_on(".segments .segment:nth-child(1)").await;
-    top(&browser, "/events/a", "deleted").await;
+    browser.wait_for_attribute(".segments .segment:nth-child(3)", "aria-pressed", "true").await;
+    browser.click_selector(".segments .segment:nth-child(1)").await;
+    wait_for_newest(&browser, "/events/a", "deleted").await;
     assert!(browser.count("[data-testid=event-row]").await >= 3);
     browser.fill("filter", "path:/events/** type:exploded").await;
     browser
-        .until_text("main", "what it does not know", |text| text.contains("Not understood: type:exploded"))
+        .wait_for_text("main", "an unknown type", |text| text.contains("Not understood: type:exploded"))
         .await;
     browser.fill("filter", "path:/events/**").await;
-    top(&browser, "/events/a", "deleted").await;
+    wait_for_newest(&browser, "/events/a", "deleted").await;
 
-    // While it is paused nothing moves, and what came is counted: that alone which would be shown.
-    browser.press("pause-button").await;
-    browser.until_attribute("[data-testid=pause-button]", "aria-pressed", "true").await;
-    let before = paths(&browser, "event").await;
+    // While paused, the list doesn't move, and new events that match the filter are counted.
+    browser.click("pause-button").await;
+    browser.wait_for_attribute("[data-testid=pause-button]", "aria-pressed", "true").await;
+    let before = row_paths(&browser, "event").await;
     for number in 0..5 {
         zookeeper::put(&client, &format!("/events/new-{number}"), b"").await;
         zookeeper::put(&client, &format!("/eventless/new-{number}"), b"").await;
     }
-    browser.until_text(NEW, "how many are new", |text| text == "+5 new").await;
-    a_while().await;
-    assert_eq!(browser.text(NEW).await, "+5 new");
-    assert_eq!(paths(&browser, "event").await, before);
-    browser.press("pause-button").await;
-    top(&browser, "/events/new-4", "created").await;
-    assert_eq!(browser.text(NEW).await, "");
+    browser.wait_for_text(NEW_EVENTS, "the number of new events", |text| text == "5 new events").await;
+    short_pause().await;
+    assert_eq!(browser.text(NEW_EVENTS).await, "5 new events");
+    assert_eq!(row_paths(&browser, "event").await, before);
+    browser.click("pause-button").await;
+    wait_for_newest(&browser, "/events/new-4", "created").await;
+    assert_eq!(browser.text(NEW_EVENTS).await, "");
 
-    // An event leads to its znode.
-    browser.press_on("[data-testid=event-row]").await;
-    browser.until_text("[data-testid=node-panel]", "the znode", |text| text.contains("Stat")).await;
-    assert!(browser.place().await.contains("/events/new-4"));
+    browser.click_selector("[data-testid=event-row]").await;
+    browser.wait_for_text("[data-testid=node-panel]", "the znode", |text| text.contains("Stat")).await;
+    assert!(browser.location().await.contains("/events/new-4"));
     browser.close().await;
 }
 
-/// Waits until the newest event is this one.
-async fn top(browser: &Browser, path: &str, kind: &str) {
+#[tokio::test]
+async fn change_event_opens_its_diff() {
+    const PATH: &str = "/changes/limits";
+    const CHANGE: &str = "[data-testid=earlier-values] details[open]";
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::put(&client, PATH, b"max=1\nmin=0\n").await;
+    fixture.console.wait_for_version(PATH, 0).await;
+    for (version, data) in [(1, b"max=2\nmin=0\n"), (2, b"max=3\nmin=0\n")] {
+        client.set_data(PATH, data, None).await.unwrap();
+        fixture.console.wait_for_version(PATH, version).await;
+    }
+    open_screen(&browser, &fixture.console, "events?q=path:/changes/**%20type:changed").await;
+    wait_for_rows(&browser, "event", &[PATH, PATH]).await;
+    tab_to(&browser, "[data-testid=event-row]:nth-child(2)").await;
+    browser.type_keys(&Key::Enter.to_string()).await;
+    let is_first_change =
+        |text: &str| text.contains("max=1") && text.contains("max=2") && !text.contains("max=3");
+    browser.wait_for_text(CHANGE, "the first change", is_first_change).await;
     browser
-        .until(&format!("{path} was {kind}"), async || {
+        .wait_for("the change is in view", async || {
+            let top = format!("return document.querySelector({CHANGE:?}).getBoundingClientRect().top");
+            let top = browser.script(&top).await.as_f64().unwrap_or(f64::MAX);
+            if (0.0..900.0).contains(&top) { Ok(()) } else { Err(top) }
+        })
+        .await;
+
+    browser.click_selector(&format!("{CHANGE} [data-testid=restore-value]")).await;
+    confirm_plan(&browser, "the first limit was right", "").await;
+    browser.click("plan-close").await;
+    assert_eq!(client.get_data(PATH).await.unwrap().0, b"max=1\nmin=0\n");
+    browser
+        .wait_for_text("[data-testid=earlier-values]", "the new version", |text| text.contains("Version 3"))
+        .await;
+
+    // The diff stays when the znode is deleted.
+    client.delete(PATH, None).await.unwrap();
+    let panel = "[data-testid=node-panel]";
+    browser.wait_for_text(panel, "the deletion", |text| text.contains("Znode not found")).await;
+    browser.wait_for_text(CHANGE, "the first change", is_first_change).await;
+    open_screen(&browser, &fixture.console, &format!("tree?path={PATH}&change=1")).await;
+    browser
+        .wait_for_text("[data-testid=change-missing]", "the reason", |text| text.contains("no longer has"))
+        .await;
+    browser.close().await;
+}
+
+async fn wait_for_newest(browser: &Browser, path: &str, kind: &str) {
+    browser
+        .wait_for(&format!("{path} was {kind}"), async || {
             let row = "[data-testid=event-row]";
             let (at, what) =
                 (browser.attribute(row, "data-path").await, browser.attribute(row, "data-kind").await);

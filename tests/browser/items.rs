@@ -1,78 +1,151 @@
-//! One item from its birth to its undoing: put in, moved, deleted, put back, by keyboard where it matters.
+//! The actions on one item of a queue.
 
 use harness::browser::Browser;
-use harness::console::encode;
+use harness::console::encode_query;
 use harness::{Peer, zookeeper};
 use serde_json::json;
 
-use crate::SCENE;
-use crate::desk::{OUTCOME, confirm, focus, open, read_plan, row, there, until_paths};
-use crate::looks::look;
+use crate::FIXTURE;
+use crate::appearance::check_appearance;
+use crate::helpers::{
+    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, click_in_row, confirm_plan, open_screen, plan_text, row_paths,
+    row_selector, session_suffix, wait_for_focus, wait_for_rows,
+};
 
-const QUEUE: &str = "/desk/mail";
+const QUEUE: &str = "/items/mail";
 
 #[tokio::test]
-async fn an_item_is_put_in_moved_deleted_and_restored() {
-    let Some(scene) = SCENE.get().await else { return };
-    let connect = scene.zookeeper.connect();
-    let Some(kazoo) = there(Peer::kazoo(&connect).await) else { return };
+async fn item_is_added_moved_deleted_and_restored() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let observer = zookeeper::client(&connect).await;
-    kazoo.client("sender").await;
-    kazoo.make("sender", "mail", "Queue", QUEUE, json!({})).await;
+    let observer = fixture.client().await;
+    kazoo.create_client("sender", "Queue", QUEUE, json!({})).await;
     for data in ["first", "second"] {
-        kazoo.ask(json!({"do": "put", "object": "mail", "data": data})).await;
+        kazoo.put("sender", data).await;
     }
-    let mut names = zookeeper::members(&observer, QUEUE, 2).await;
-    names.sort();
-    open(&browser, &scene.console, &format!("queue?path={QUEUE}")).await;
-    until_paths(&browser, "item", &names.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    let names = zookeeper::wait_for_children(&observer, QUEUE, 2).await;
+    open_screen(&browser, &fixture.console, &format!("queue?path={QUEUE}")).await;
+    wait_for_rows(&browser, "item", &names).await;
 
-    // A test item. The sheet has the focus where the reason goes, so one can type at once.
-    browser.press("put-button").await;
+    browser.click("put-button").await;
     browser.fill("put-data", "{\"to\": \"nobody\"}").await;
-    look(&browser, "put").await;
-    browser.press("put-review").await;
-    browser
-        .until("the reason has the focus", async || focus(&browser, "[data-testid=plan-reason]").await)
-        .await;
-    look(&browser, "put-review").await;
-    confirm(&browser, "does a worker take anything", "mail").await;
-    browser.press("plan-close").await;
-    let mut names = zookeeper::members(&observer, QUEUE, 3).await;
-    names.sort();
-    until_paths(&browser, "item", &names.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    check_appearance(&browser, "put").await;
+    browser.click("put-review").await;
+    wait_for_focus(&browser, "[data-testid=plan-reason]").await;
+    check_appearance(&browser, "put-review").await;
+    confirm_plan(&browser, "does a worker take anything", "mail").await;
+    browser.click("plan-close").await;
+    let names = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
+    wait_for_rows(&browser, "item", &names).await;
 
-    // The last goes to the head by its menu.
-    browser.press_on(&format!("{} [data-testid=item-menu-button]", row("item", &names[2]))).await;
+    click_in_row(&browser, "item", &names[2], "item-menu-button").await;
     browser.find("[data-testid=item-head]").await;
-    look(&browser, "item-menu").await;
-    browser.press("item-head").await;
-    confirm(&browser, "let it be taken now", "").await;
-    browser.press("plan-close").await;
+    check_appearance(&browser, "item-menu").await;
+    browser.click("item-head").await;
+    confirm_plan(&browser, "let it be taken now", "").await;
+    browser.click("plan-close").await;
     let head = browser
-        .until("the moved item is first", async || {
-            let mut now = zookeeper::members(&observer, QUEUE, 3).await;
-            now.sort();
-            let shown = crate::desk::paths(&browser, "item").await;
+        .wait_for("the moved item is first", async || {
+            let mut now = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
+            let shown = row_paths(&browser, "item").await;
             if shown == now && !names.contains(&now[0]) { Ok(now.remove(0)) } else { Err((shown, now)) }
         })
         .await;
 
-    // It is deleted, and the audit log puts it back.
-    browser.press_on(&format!("{} [data-testid=item-menu-button]", row("item", &head))).await;
-    browser.press("item-delete").await;
-    let audit_id = confirm(&browser, "a slip of the hand", &head).await;
-    browser.press("plan-close").await;
-    browser.until_gone(&row("item", &head)).await;
-    open(&browser, &scene.console, &format!("audit?id={}", encode(&audit_id))).await;
-    browser.press("restore-button").await;
-    read_plan(&browser).await;
-    look(&browser, "restore").await;
-    confirm(&browser, "it was a slip", &head).await;
-    look(&browser, "restored").await;
+    click_in_row(&browser, "item", &head, "item-menu-button").await;
+    browser.click("item-delete").await;
+    let audit_id = confirm_plan(&browser, "a slip of the hand", &head).await;
+    browser.click("plan-close").await;
+    browser.wait_until_gone(&row_selector("item", &head)).await;
+    open_screen(&browser, &fixture.console, &format!("audit?id={}", encode_query(&audit_id))).await;
+    browser.click("restore-button").await;
+    plan_text(&browser).await;
+    check_appearance(&browser, "restore").await;
+    confirm_plan(&browser, "it was a slip", &head).await;
+    check_appearance(&browser, "restored").await;
     assert_eq!(browser.count(OUTCOME).await, 1);
     let back = observer.get_data(&format!("{QUEUE}/{head}")).await.unwrap().0;
     assert_eq!(back, b"{\"to\": \"nobody\"}");
     browser.close().await;
+}
+
+const LOCKING_QUEUE: &str = "/requeue/mail";
+const ENTRIES: &str = "/requeue/mail/entries";
+
+#[tokio::test]
+async fn item_is_requeued_unless_taken() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let observer = fixture.client().await;
+    let consumer = kazoo.connect_client("consumer").await;
+    kazoo.create("consumer", "mail", "LockingQueue", LOCKING_QUEUE, json!({})).await;
+    for data in ["one", "two", "three", "four"] {
+        kazoo.put("mail", data).await;
+    }
+    zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
+
+    open_screen(&browser, &fixture.console, "queues?q=/requeue/").await;
+    browser.click_selector(&row_selector("queue", LOCKING_QUEUE)).await;
+    browser.test_id("queue-page").await;
+    let items = browser
+        .wait_for("four items", async || match row_paths(&browser, "item").await {
+            items if items.len() == 4 => Ok(items),
+            items => Err(items),
+        })
+        .await;
+    let entries = zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
+    assert_eq!(items, entries, "in the order that consumers take them");
+
+    browser.click_selector(&row_selector("item", &items[0])).await;
+    browser.wait_for_text("[data-testid=peek]", "the data", |text| text.contains("one")).await;
+    assert_eq!(kazoo.command(json!({"do": "length", "object": "mail"})).await["length"], 4);
+
+    click_in_row(&browser, "item", &items[0], "requeue-button").await;
+    let plan = plan_text(&browser).await;
+    assert!(plan.contains(&format!("{ENTRIES}/{}", items[0])), "{plan}");
+    assert!(!browser.is_enabled(EXECUTE).await, "a reason is missing");
+    let confirmations = browser.count("[data-testid=plan-confirm]").await;
+    assert_eq!(confirmations, 0, "requeueing one item needs no confirmation text");
+    confirm_plan(&browser, "its worker was broken", "").await;
+    let created = browser.text("[data-testid=plan-outcome] a:not([data-testid=audit-id])").await;
+    assert_eq!(observer.get_data(&created).await.unwrap().0, b"one", "the same data");
+    assert!(observer.check_stat(&format!("{ENTRIES}/{}", items[0])).await.unwrap().is_none());
+    browser.click("plan-close").await;
+    let tail = created.rsplit('/').next().unwrap();
+    let wanted = [items[1].as_str(), &items[2], &items[3], tail];
+    wait_for_rows(&browser, "item", &wanted).await;
+
+    assert_taken_item_stays(&browser, &kazoo, &consumer, &wanted).await;
+    browser.close().await;
+}
+
+async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str, items: &[&str]) {
+    let first = row_selector("item", items[0]);
+    let button = format!("{first} [data-testid=requeue-button]");
+    browser.click_selector(&button).await;
+    plan_text(browser).await;
+    browser.fill("plan-reason", "too late").await;
+    browser.wait_until_enabled(EXECUTE, true).await;
+    assert_eq!(kazoo.take("mail").await, "two");
+    browser
+        .wait_for_text(CHANGED, "the consumer", |text| text.contains("consumer") || text.contains(consumer))
+        .await;
+    assert!(!browser.is_enabled(EXECUTE).await);
+    // The browser logs the refusal of the plan.
+    browser.clear_console_errors().await;
+    browser.click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]")).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+
+    browser.wait_for_text(&first, "the consumer", |text| text.contains(&session_suffix(consumer)[4..])).await;
+    browser.wait_until_enabled(&button, false).await;
+    browser
+        .wait_for_attribute(&format!("{first} .action"), "title", "A consumer is processing this item.")
+        .await;
+    let next = format!("{} [data-testid=requeue-button]", row_selector("item", items[1]));
+    assert!(browser.is_enabled(&next).await, "the next item can be moved");
+
+    assert!(kazoo.finish("mail").await);
+    wait_for_rows(browser, "item", &items[1..]).await;
 }

@@ -1,124 +1,203 @@
-//! The keyboard alone: every screen, and a lock released without a pointer.
+//! Everything can be done with the keyboard.
 
 use fantoccini::key::Key;
-use harness::browser::Browser;
-use harness::{Peer, State, zookeeper};
+use harness::browser::{Browser, SCREEN_WIDTHS};
+use harness::{ObjectState, zookeeper};
 use serde_json::json;
+use zookeeper_client::Client;
 
-use crate::SCENE;
-use crate::desk::{OUTCOME, SHEET, focus, open, read_plan, row, tab_to, there};
+use crate::FIXTURE;
+use crate::editor::{DIFF, EDITOR, REVIEW, TEXT, wait_for_data};
+use crate::helpers::{
+    OUTCOME, PLAN_DIALOG, close_plan_by_keyboard, execute_by_keyboard, has_focus, open_finder, open_screen,
+    plan_text, press, row_selector, short_pause, tab_to, type_into, wait_for_focus,
+};
 
 const LOCK: &str = "/keyboard/lock";
 const HELP: &str = "[data-testid=keys-sheet]";
 
 #[tokio::test]
-async fn a_lock_is_released_with_the_keyboard_alone() {
-    let Some(scene) = SCENE.get().await else { return };
-    let connect = scene.zookeeper.connect();
-    let Some(kazoo) = there(Peer::kazoo(&connect).await) else { return };
+async fn lock_is_released_by_keyboard() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let observer = zookeeper::client(&connect).await;
-    let session = kazoo.client("ann").await;
-    kazoo.client("bob").await;
+    let observer = fixture.client().await;
+    let session = kazoo.connect_client("ann").await;
+    kazoo.connect_client("bob").await;
     for name in ["ann", "bob"] {
-        kazoo.make(name, name, "Lock", LOCK, json!({})).await;
+        kazoo.create(name, name, "Lock", LOCK, json!({})).await;
     }
-    kazoo.line_up(&observer, LOCK, &["ann", "bob"]).await;
-    open(&browser, &scene.console, "overview").await;
-    screens(&browser).await;
-    help(&browser).await;
+    kazoo.queue_up(&observer, LOCK, &["ann", "bob"]).await;
+    open_screen(&browser, &fixture.console, "overview").await;
+    open_screens_by_key(&browser).await;
+    open_help(&browser).await;
 
-    // To the lock: the screen, the filter, the row, its action.
-    browser.keys("gl").await;
-    browser.until_text("h1", "the locks", |text| text.starts_with("Locks")).await;
-    browser.keys("/").await;
-    browser.until("the filter has the focus", async || focus(&browser, "[data-testid=filter]").await).await;
-    browser.keys("/keyboard/").await;
+    browser.type_keys("gl").await;
+    browser.wait_for_text("h1", "the locks", |text| text.starts_with("Locks")).await;
+    browser.type_keys("/").await;
+    wait_for_focus(&browser, "[data-testid=filter]").await;
+    browser.type_keys("/keyboard/").await;
     browser
-        .until("only the lock of this test", async || match browser.count("[data-testid=lock-row]").await {
+        .wait_for("only this lock", async || match browser.count("[data-testid=lock-row]").await {
             1 => Ok(()),
             rows => Err(rows),
         })
         .await;
-    browser.until_text(&row("lock", LOCK), "its holder", |text| text.contains("ann")).await;
+    browser.wait_for_text(&row_selector("lock", LOCK), "its holder", |text| text.contains("ann")).await;
     browser.script("document.activeElement.blur()").await;
-    browser.keys("j").await;
-    browser.until("the row has the focus", async || focus(&browser, &row("lock", LOCK)).await).await;
-    browser.keys(".").await;
-    assert!(read_plan(&browser).await.contains(&session));
+    browser.type_keys("j").await;
+    wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
+    browser.type_keys(".").await;
+    assert!(plan_text(&browser).await.contains(&session));
 
-    // Through the sheet with Tab; the screen behind it hears nothing.
+    // Keyboard shortcuts are disabled behind a dialog.
     tab_to(&browser, "[data-testid=plan-reason]").await;
-    browser.keys("gq by keyboard?").await;
+    browser.type_keys("gq by keyboard?").await;
     tab_to(&browser, "[data-testid=plan-confirm]").await;
-    browser.keys("lock").await;
+    browser.type_keys("lock").await;
     tab_to(&browser, "[data-testid=plan-execute]").await;
-    browser.keys(&Key::Enter.to_string()).await;
-    browser.until_attribute(OUTCOME, "data-outcome", "done").await;
-    kazoo.until("bob", State::Holding).await;
+    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+    kazoo.wait_for_state("bob", ObjectState::Holding).await;
     assert_eq!(browser.count(HELP).await, 0);
-    browser.keys(&Key::Escape.to_string()).await;
-    browser.until_gone(SHEET).await;
-    browser.until("the focus is back in the row", async || focus(&browser, &row("lock", LOCK)).await).await;
+    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+    browser
+        .wait_for("the focus is back in the row", async || {
+            has_focus(&browser, &row_selector("lock", LOCK)).await
+        })
+        .await;
 
-    // Enter opens the lock, Esc closes it.
-    browser.keys(&Key::Enter.to_string()).await;
+    browser.type_keys(&Key::Enter.to_string()).await;
     browser.test_id("lock-page").await;
-    browser.keys(&Key::Escape.to_string()).await;
-    browser.until_gone("[data-testid=lock-page]").await;
-    find(&browser).await;
+    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.wait_until_gone("[data-testid=lock-page]").await;
+    find_lock(&browser).await;
     browser.close().await;
 }
 
-async fn screens(browser: &Browser) {
+async fn open_screens_by_key(browser: &Browser) {
     for (key, screen, title) in [
         ('q', "queues", "Queues"),
         ('w', "waits", "Waits"),
         ('s', "sessions", "Sessions"),
         ('f', "findings", "Findings"),
+        ('i', "incidents", "Incidents"),
         ('r', "recipes", "Recipes"),
         ('t', "tree", "Tree"),
         ('e', "events", "Events"),
         ('l', "locks", "Locks"),
         ('o', "overview", "Overview"),
     ] {
-        browser.keys(&format!("g{key}")).await;
-        browser.until_text("h1", title, |text| text.starts_with(title)).await;
-        assert!(browser.place().await.contains(&format!("/{screen}")));
+        browser.type_keys(&format!("g{key}")).await;
+        browser.wait_for_text("h1", title, |text| text.starts_with(title)).await;
+        assert!(browser.location().await.contains(&format!("/{screen}")));
     }
     let before = browser.attribute("html", "data-theme").await;
-    browser.keys("t").await;
+    browser.type_keys("t").await;
     browser
-        .until("other colours", async || {
+        .wait_for("another theme", async || {
             let theme = browser.attribute("html", "data-theme").await;
             if theme == before { Err(theme) } else { Ok(()) }
         })
         .await;
 }
 
-async fn help(browser: &Browser) {
-    browser.keys("?").await;
-    browser.until_text(HELP, "the keys", |text| text.contains("Filter this screen")).await;
-    browser.keys("gl").await;
-    assert!(browser.place().await.contains("/overview"), "a screen behind a dialog hears nothing");
-    browser.keys(&Key::Escape.to_string()).await;
-    browser.until_gone(HELP).await;
+async fn open_help(browser: &Browser) {
+    browser.type_keys("?").await;
+    browser.wait_for_text(HELP, "the keys", |text| text.contains("Open row")).await;
+    browser.type_keys("gl").await;
+    assert!(browser.location().await.contains("/overview"), "shortcuts are disabled behind a dialog");
+    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.wait_until_gone(HELP).await;
 }
 
-/// Ctrl K finds a lock from anywhere, and offers only znodes that exist.
-async fn find(browser: &Browser) {
-    browser.keys("gt").await;
-    browser.until_text("h1", "the tree", |text| text == "Tree").await;
-    browser
-        .script("dispatchEvent(new KeyboardEvent('keydown', {key: 'k', ctrlKey: true, bubbles: true}))")
-        .await;
-    browser.until("the finder has the focus", async || focus(browser, "[data-testid=finder]").await).await;
+/// Ctrl-K finds a lock from any page, and offers only znodes that exist.
+async fn find_lock(browser: &Browser) {
+    browser.type_keys("gt").await;
+    browser.wait_for_text("h1", "the tree", |text| text == "Tree").await;
+    open_finder(browser).await;
     browser.fill("finder", "/keyboard").await;
-    browser.until_text("#found", "the directory", |text| text.contains("/keyboard\nTree")).await;
+    browser.wait_for_text("#found", "the directory", |text| text.contains("/keyboard\nTree")).await;
     browser.fill("finder", "/keyboard/nothing").await;
-    browser.until_text("#found", "no znode", |text| text == "Nothing found").await;
+    browser.wait_for_text("#found", "no znode", |text| text == "No results").await;
     browser.fill("finder", "keyboard/lock").await;
-    browser.until_text("#found", "the lock", |text| text.contains(LOCK)).await;
-    browser.keys(&Key::Enter.to_string()).await;
-    browser.until_text("[data-testid=lock-page]", "the lock", |text| text.contains("bob")).await;
+    browser.wait_for_text("#found", "the lock", |text| text.contains(LOCK)).await;
+    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.wait_for_text("[data-testid=lock-page]", "the lock", |text| text.contains("bob")).await;
+}
+
+#[tokio::test]
+async fn znode_is_found_edited_and_restored_by_keyboard() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    for width in SCREEN_WIDTHS {
+        let name = format!("typed{width}");
+        let path = format!("/by-keyboard/{name}");
+        zookeeper::put(&client, &path, b"host=a\r\nport=1").await;
+        fixture.console.wait_for_znode(&path).await;
+        browser.set_width(width).await;
+        open_screen(&browser, &fixture.console, "overview").await;
+        open_finder(&browser).await;
+        browser.type_keys(&name).await;
+        browser.find(&format!("#found li:first-child [title={path:?}]")).await;
+        browser.type_keys(&Key::Enter.to_string()).await;
+        if width == SCREEN_WIDTHS[0] {
+            // Narrow screens show only the selected znode.
+            wait_for_focus(&browser, &row_selector("tree", &path)).await;
+        }
+        edit_with_conflict(&browser, &client, &path).await;
+
+        press(&browser, "znode-menu-button").await;
+        press(&browser, "znode-create").await;
+        type_into(&browser, "create-name", "child").await;
+        press(&browser, "create-review").await;
+        execute_by_keyboard(&browser, "").await;
+        close_plan_by_keyboard(&browser).await;
+        press(&browser, "znode-menu-button").await;
+        press(&browser, "znode-delete-tree").await;
+        execute_by_keyboard(&browser, "2").await;
+        assert!(client.check_stat(&path).await.unwrap().is_none());
+        press(&browser, "plan-undo").await;
+        execute_by_keyboard(&browser, &name).await;
+        wait_for_data(&client, &path, b"host=b\r\nport=10").await;
+        wait_for_data(&client, &format!("{path}/child"), b"").await;
+        close_plan_by_keyboard(&browser).await;
+    }
+    browser.close().await;
+}
+
+/// Another user saves first, and has changed one of the same lines.
+async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
+    browser.wait_until_enabled("[data-testid=edit-button]", true).await;
+    browser.type_keys("e").await;
+    wait_for_focus(browser, TEXT).await;
+    assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");
+    browser.type_keys("0").await;
+    browser.wait_for_text(DIFF, "the new line", |text| text.contains("port=10")).await;
+    client.set_data(path, b"host=b\r\nport=2", None).await.unwrap();
+    browser.test_id("use-theirs").await;
+    tab_to(browser, "[data-testid=use-theirs]").await;
+    browser.type_keys(&Key::Down.to_string()).await;
+    wait_for_focus(browser, "[data-testid=use-yours]").await;
+    press(browser, "editor-review").await;
+    execute_by_keyboard(browser, "").await;
+    wait_for_data(client, path, b"host=b\r\nport=10").await;
+    browser.wait_until_gone(EDITOR).await;
+    close_plan_by_keyboard(browser).await;
+}
+
+#[tokio::test]
+async fn single_key_never_deletes_a_znode() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    zookeeper::put(&fixture.client().await, "/single-key/config", b"").await;
+    fixture.console.wait_for_znode("/single-key/config").await;
+    open_screen(&browser, &fixture.console, "tree?path=/single-key/config").await;
+    wait_for_focus(&browser, &row_selector("tree", "/single-key/config")).await;
+    browser.type_keys(&format!("dDxX{}{}", Key::Delete, Key::Backspace)).await;
+    short_pause().await;
+    assert_eq!(browser.count("dialog").await, 0);
+    browser.close().await;
 }

@@ -1,33 +1,37 @@
-//! In a real browser: what the console shows is true, and what is pressed is done.
+//! Tests of the site in Chromium.
 
-use harness::scene::Shared;
+use harness::SharedFixture;
 
-mod addresses;
+mod acls;
+mod appearance;
 mod approvals;
 mod audit;
 mod bulk;
-mod busy;
+mod busy_lists;
 mod connection;
-mod desk;
+mod cross_site;
+mod data;
+mod editor;
 mod events;
-mod foreign;
+mod helpers;
+mod history;
 mod items;
 mod keyboard;
-mod ladder;
 mod locks;
-mod looks;
-mod markup;
 mod overview;
-mod people;
 mod queues;
 mod recipes;
 mod release;
-mod requeue;
+mod remedies;
+mod search;
 mod secrets;
 mod sessions;
 mod sign_in;
 mod tree;
+mod untrusted_text;
+mod urls;
 mod waits;
+mod znodes;
 
-/// For the tests that keep to a directory of their own, named as their file is.
-static SCENE: Shared = Shared::new();
+/// Shared by tests that only use a directory of their own.
+static FIXTURE: SharedFixture = SharedFixture::new();

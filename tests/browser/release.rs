@@ -1,127 +1,127 @@
-//! A lock is released: read, explained, confirmed, done, and the next one holds.
+//! Releasing a lock.
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::{Peer, State, zookeeper};
+use harness::{ObjectState, Peer, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acls, LockOptions, LockPrefix};
 
-use crate::SCENE;
-use crate::desk::{CHANGED, EXECUTE, OUTCOME, SHEET, a_while, confirm, focus, open, read_plan, row, there};
+use crate::FIXTURE;
+use crate::helpers::{
+    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, confirm_plan, open_screen, plan_text, row_selector, short_pause,
+    wait_for_focus,
+};
 
 const LOCK: &str = "/release/lock";
 const HOLDER: &str = "[data-testid=holder]";
 const WAITER: &str = "[data-testid=waiter]";
 const MISSING: &str = "[data-testid=plan-missing]";
-const BUTTON: &str = "[data-testid=lock-page] [data-testid=release-button]";
+const RELEASE_BUTTON: &str = "[data-testid=lock-page] [data-testid=release-button]";
 
 #[tokio::test]
-async fn a_lock_is_released_and_the_next_one_holds() {
-    let Some(scene) = SCENE.get().await else { return };
-    let connect = scene.zookeeper.connect();
-    let Some(kazoo) = there(Peer::kazoo(&connect).await) else { return };
+async fn released_lock_passes_to_next_waiter() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let observer = zookeeper::client(&connect).await;
+    let observer = fixture.client().await;
     let mut sessions = Vec::new();
     for name in ["ann", "bob", "cid"] {
-        sessions.push(kazoo.client(name).await);
-        kazoo.make(name, name, "Lock", LOCK, json!({})).await;
+        sessions.push(kazoo.create_client(name, "Lock", LOCK, json!({})).await);
     }
-    kazoo.line_up(&observer, LOCK, &["ann", "bob", "cid"]).await;
+    kazoo.queue_up(&observer, LOCK, &["ann", "bob", "cid"]).await;
 
-    // From the list to the lock.
-    open(&browser, &scene.console, "locks?q=/release/").await;
-    let lock = row("lock", LOCK);
-    browser.until_text(&lock, "its holder", |text| text.contains("ann")).await;
-    browser.press_on(&lock).await;
-    browser.until_text(HOLDER, "who holds", |text| text.contains("ann")).await;
-    browser.until_text(WAITER, "who is next", |text| text.contains("bob") && text.contains("next")).await;
+    open_screen(&browser, &fixture.console, "locks?q=/release/").await;
+    let lock = row_selector("lock", LOCK);
+    browser.wait_for_text(&lock, "its holder", |text| text.contains("ann")).await;
+    browser.click_selector(&lock).await;
+    browser.wait_for_text(HOLDER, "the holder", |text| text.contains("ann")).await;
+    browser
+        .wait_for_text(WAITER, "the next waiter", |text| text.contains("bob") && text.contains("next"))
+        .await;
     assert_eq!(browser.count(WAITER).await, 2);
     let held = browser.attribute(HOLDER, "data-path").await.unwrap();
 
-    // Nothing is done without a reason and the name of the lock.
-    browser.press_on(BUTTON).await;
-    let plan = read_plan(&browser).await;
-    assert!(plan.contains(&held) && plan.contains(&sessions[0]), "what is deleted: {plan}");
-    assert!(plan.contains("Gets it nextbob"), "who is next: {plan}");
-    assert!(!browser.is_enabled(EXECUTE).await, "no reason and no confirmation");
-    everything_is_in_sight(&browser).await;
+    browser.click_selector(RELEASE_BUTTON).await;
+    let plan = plan_text(&browser).await;
+    assert!(plan.contains(&held) && plan.contains(&sessions[0]), "the deleted znode: {plan}");
+    assert!(plan.contains("Gets it nextbob"), "the next holder: {plan}");
+    assert!(!browser.is_enabled(EXECUTE).await, "reason and confirmation are missing");
+    assert_dialog_fits_screen(&browser).await;
     browser.fill("plan-confirm", "lock").await;
-    browser.until_text(MISSING, "that a reason is missing", |text| text == "Enter a reason.").await;
+    browser.wait_for_text(MISSING, "that a reason is missing", |text| text == "Enter a reason.").await;
     browser.fill("plan-reason", "stuck since the deployment").await;
-    browser.until_enabled(EXECUTE, true).await;
+    browser.wait_until_enabled(EXECUTE, true).await;
     for wrong in ["yes", "lock2", "loc"] {
         browser.fill("plan-confirm", wrong).await;
-        browser.until_enabled(EXECUTE, false).await;
-        browser.until_text(MISSING, "why", |text| text.contains("not lock")).await;
+        browser.wait_until_enabled(EXECUTE, false).await;
+        browser.wait_for_text(MISSING, "why", |text| text.contains("not lock")).await;
     }
-    assert_eq!(zookeeper::members(&observer, LOCK, 3).await.len(), 3, "nothing was done");
+    // Nothing was done.
+    zookeeper::wait_for_children(&observer, LOCK, 3).await;
 
-    let audit = confirm(&browser, "stuck since the deployment", "lock").await;
-    assert_eq!(kazoo.until("bob", State::Holding).await.session, sessions[1]);
+    let audit = confirm_plan(&browser, "stuck since the deployment", "lock").await;
+    assert_eq!(kazoo.wait_for_state("bob", ObjectState::Holding).await.session, sessions[1]);
     assert!(observer.check_stat(&held).await.unwrap().is_none(), "the holder's znode is gone");
-    zookeeper::members(&observer, LOCK, 2).await;
+    zookeeper::wait_for_children(&observer, LOCK, 2).await;
     let (marker, _) = observer.get_data(&format!("/zooscope/ops/{audit}")).await.unwrap();
     assert_eq!(marker, b"committed");
-    browser.until_text(OUTCOME, "who holds now", |text| text.contains("bob now holds the lock.")).await;
-    browser.until("Enter would close it", async || focus(&browser, "[data-testid=plan-close]").await).await;
-    browser.keys(&Key::Enter.to_string()).await;
-    browser.until_gone(SHEET).await;
-    browser.until_text(HOLDER, "the next one", |text| text.contains("bob")).await;
+    browser.wait_for_text(OUTCOME, "the next holder", |text| text.contains("bob now holds the lock.")).await;
+    wait_for_focus(&browser, "[data-testid=plan-close]").await;
+    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+    browser.wait_for_text(HOLDER, "the next holder", |text| text.contains("bob")).await;
     assert_eq!(browser.count(WAITER).await, 1);
 
-    goes_while_it_is_read(&browser, &kazoo).await;
-    from_the_list(&browser, &connect).await;
+    holder_releases_during_review(&browser, &kazoo).await;
+    release_from_list(&browser, &connect).await;
     browser.close().await;
 }
 
-/// At 1440×900 who holds, who is next, the risks and the form are on the screen at once, and the focus is in the reason.
-async fn everything_is_in_sight(browser: &Browser) {
-    browser.width(1440).await;
+/// The dialog fits on a screen of 1440×900, and the focus is in the reason.
+async fn assert_dialog_fits_screen(browser: &Browser) {
+    browser.set_width(1440).await;
     for part in ["plan-holder", "plan-next", "plan-reason", "plan-confirm", "plan-execute"] {
         let script = format!(
             "const part = document.querySelector('[data-testid={part}]').getBoundingClientRect(); \
              const at = document.elementFromPoint(part.x + part.width / 2, part.y + part.height / 2); \
              return part.top >= 0 && part.bottom <= innerHeight && at.closest('[data-testid={part}]') !== null"
         );
-        assert_eq!(browser.script(&script).await, json!(true), "{part} is in sight");
+        assert_eq!(browser.script(&script).await, json!(true), "{part} is visible");
     }
     let read =
         "const read = document.querySelector('.sheet-read'); return read.scrollHeight - read.clientHeight";
-    assert_eq!(browser.script(read).await, json!(0), "nothing has to be scrolled");
-    browser
-        .until("the reason has the focus", async || focus(browser, "[data-testid=plan-reason]").await)
-        .await;
+    assert_eq!(browser.script(read).await, json!(0), "the dialog needs no scrolling");
+    wait_for_focus(browser, "[data-testid=plan-reason]").await;
 }
 
-/// The holder goes by itself while the operator reads.
-async fn goes_while_it_is_read(browser: &Browser, kazoo: &Peer) {
-    browser.press_on(BUTTON).await;
-    read_plan(browser).await;
+/// The holder releases the lock while the operator reads the plan.
+async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
+    browser.click_selector(RELEASE_BUTTON).await;
+    plan_text(browser).await;
     browser.fill("plan-reason", "stuck again").await;
     browser.fill("plan-confirm", "lock").await;
-    browser.until_enabled(EXECUTE, true).await;
+    browser.wait_until_enabled(EXECUTE, true).await;
     kazoo.release("bob").await.unwrap();
     browser.find(CHANGED).await;
-    assert!(!browser.is_enabled(EXECUTE).await, "what was read is not true any more");
-    browser.until_attribute("[data-testid=plan-details]", "open", "true").await;
-    // A plan that was asked for just then is refused, which the browser writes on its console.
-    a_while().await;
-    browser.forgive().await;
-    kazoo.until("cid", State::Holding).await;
+    assert!(!browser.is_enabled(EXECUTE).await, "the plan has changed");
+    browser.wait_for_attribute("[data-testid=plan-details]", "open", "true").await;
+    // The browser logs the refusal of the old plan.
+    short_pause().await;
+    browser.clear_console_errors().await;
+    kazoo.wait_for_state("cid", ObjectState::Holding).await;
 
-    // Who holds now is another one, to be read and confirmed from the beginning.
-    browser.press("plan-look-again").await;
-    browser.until_text(SHEET, "the new holder", |text| text.contains("Holds now\ncid")).await;
-    browser.until_gone(CHANGED).await;
+    browser.click("plan-look-again").await;
+    browser.wait_for_text(PLAN_DIALOG, "the new holder", |text| text.contains("Holds now\ncid")).await;
+    browser.wait_until_gone(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
-    browser.press_on(&format!("{SHEET} [aria-label=Close]")).await;
-    browser.until_gone(SHEET).await;
-    assert_eq!(kazoo.report().await.object("cid").unwrap().state, State::Holding);
+    browser.click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]")).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+    assert_eq!(kazoo.report().await.get("cid").unwrap().state, ObjectState::Holding);
 }
 
-/// The lock of another library, released from its row.
-async fn from_the_list(browser: &Browser, connect: &str) {
+/// Releases a lock of another library from the list.
+async fn release_from_list(browser: &Browser, connect: &str) {
     const OTHER: &str = "/release/other";
     let (first, second) = (zookeeper::client(connect).await, zookeeper::client(connect).await);
     zookeeper::put(&first, OTHER, b"").await;
@@ -131,14 +131,14 @@ async fn from_the_list(browser: &Browser, connect: &str) {
     let waiting = tokio::spawn(async move {
         second.lock(prefix(), b"two", options()).await.map(|lock| lock.lock_path().to_owned())
     });
-    browser.press_on("[data-testid=lock-page] [data-key=Escape]").await;
-    let lock = row("lock", OTHER);
+    browser.click_selector("[data-testid=lock-page] [data-key=Escape]").await;
+    let lock = row_selector("lock", OTHER);
     browser
-        .until_text(&lock, "its holder and the next", |text| text.contains("one") && text.contains("two"))
+        .wait_for_text(&lock, "holder and next waiter", |text| text.contains("one") && text.contains("two"))
         .await;
-    browser.press_on(&format!("{lock} [data-testid=release-button]")).await;
-    confirm(browser, "a library that does not look", "other").await;
+    browser.click_selector(&format!("{lock} [data-testid=release-button]")).await;
+    confirm_plan(browser, "a library that does not look", "other").await;
     let acquired = waiting.await.unwrap().unwrap();
     assert_ne!(acquired, held.lock_path());
-    browser.press("plan-close").await;
+    browser.click("plan-close").await;
 }

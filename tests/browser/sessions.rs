@@ -1,96 +1,95 @@
-//! The sessions: what a row and a page tell is what the API tells.
+//! The sessions page shows what the API returns.
 
 use fantoccini::key::Key;
-use harness::browser::{Browser, PATIENCE};
-use harness::{Peer, eventually, zookeeper};
+use harness::browser::{Browser, PAGE_TIMEOUT};
+use harness::eventually;
 use serde_json::json;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 
-use crate::SCENE;
-use crate::desk::{focus, open, there};
+use crate::FIXTURE;
+use crate::helpers::{open_screen, wait_for_focus};
 
 const LOCK: &str = "/sessions/lock";
 const OTHER: &str = "/sessions/other";
 
 #[tokio::test]
-async fn a_session_is_found_opened_and_seen_to_end() {
-    let Some(scene) = SCENE.get().await else { return };
-    let connect = scene.zookeeper.connect();
-    let Some(kazoo) = there(Peer::kazoo(&connect).await) else { return };
+async fn session_is_found_opened_and_updated() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let observer = zookeeper::client(&connect).await;
-    let session = kazoo.client("sessions-ann").await;
-    kazoo.client("sessions-bob").await;
+    let observer = fixture.client().await;
+    let session = kazoo.connect_client("sessions-ann").await;
+    kazoo.connect_client("sessions-bob").await;
     for (client, name, lock) in [
         ("sessions-ann", "holder", LOCK),
         ("sessions-bob", "other holder", OTHER),
         ("sessions-ann", "waiter", OTHER),
     ] {
-        kazoo.make(client, name, "Lock", lock, json!({})).await;
+        kazoo.create(client, name, "Lock", lock, json!({})).await;
     }
-    kazoo.line_up(&observer, LOCK, &["holder"]).await;
-    kazoo.line_up(&observer, OTHER, &["other holder", "waiter"]).await;
-    let told = eventually("it holds one and waits for one", PATIENCE, async || {
+    kazoo.queue_up(&observer, LOCK, &["holder"]).await;
+    kazoo.queue_up(&observer, OTHER, &["other holder", "waiter"]).await;
+    let reported = eventually("it holds one and waits for one", PAGE_TIMEOUT, async || {
         let found: Vec<ClientSessionBody> =
-            scene.console.read(&format!("/clusters/test/sessions?q={session}")).await;
+            fixture.console.get_json(&format!("/clusters/test/sessions?q={session}")).await;
         match found.as_slice() {
             [one] if one.holds.len() == 1 && one.waits.len() == 1 => Ok(one.clone()),
             _ => Err(found),
         }
     })
     .await;
-    assert_eq!((told.holds[0].as_str(), told.waits[0].as_str()), (LOCK, OTHER));
+    assert_eq!((reported.holds[0].as_str(), reported.waits[0].as_str()), (LOCK, OTHER));
 
-    open(&browser, &scene.console, "overview").await;
-    browser.keys("gs").await;
-    browser.until_text("h1", "the sessions", |text| text.starts_with("Sessions")).await;
-    browser.keys("/").await;
-    browser.until("the filter has the focus", async || focus(&browser, "[data-testid=filter]").await).await;
-    browser.keys(&session).await;
+    open_screen(&browser, &fixture.console, "overview").await;
+    browser.type_keys("gs").await;
+    browser.wait_for_text("h1", "the sessions", |text| text.starts_with("Sessions")).await;
+    browser.type_keys("/").await;
+    wait_for_focus(&browser, "[data-testid=filter]").await;
+    browser.type_keys(&session).await;
     let row = format!("[data-testid=session-row][data-session='{session}']");
     browser
-        .until("only this session", async || match browser.count("[data-testid=session-row]").await {
+        .wait_for("only this session", async || match browser.count("[data-testid=session-row]").await {
             1 => Ok(()),
             rows => Err(rows),
         })
         .await;
-    let client = told.peer.client.clone().unwrap_or_default();
-    let shown =
-        browser.until_text(&row, "its locks", |text| text.contains("lock") && text.contains("other")).await;
-    assert!(shown.contains(told.identity.as_deref().unwrap_or(&client)), "{shown}");
+    let client = reported.client_info.client.clone().unwrap_or_default();
+    let shown = browser
+        .wait_for_text(&row, "its locks", |text| text.contains("lock") && text.contains("other"))
+        .await;
+    assert!(shown.contains(reported.identity.as_deref().unwrap_or(&client)), "{shown}");
     assert!(shown.contains(&client), "{shown}");
     browser.script("document.activeElement.blur()").await;
-    browser.keys("j").await;
-    browser.until("the row has the focus", async || focus(&browser, &row).await).await;
-    browser.keys(&Key::Enter.to_string()).await;
+    browser.type_keys("j").await;
+    wait_for_focus(&browser, &row).await;
+    browser.type_keys(&Key::Enter.to_string()).await;
     let page = format!("[data-testid=session-page][data-session='{session}']");
     let detail: ClientSessionDetail =
-        scene.console.read(&format!("/clusters/test/sessions/at?session={session}")).await;
+        fixture.console.get_json(&format!("/clusters/test/sessions/at?session={session}")).await;
     let text = browser
-        .until_text(&page, "all that it owns", |text| {
-            // What may be elided of a path stands in a box of its own.
+        .wait_for_text(&page, "all its znodes", |text| {
+            // A shortened path consists of several elements.
             let text: String = text.split_whitespace().collect();
             detail.ephemerals.iter().all(|path| text.contains(path.as_str()))
         })
         .await;
     assert_eq!(detail.ephemerals.len(), 2);
     for source in &detail.sources {
-        assert!(text.contains(&source.server), "who told: {text}");
+        assert!(text.contains(&source.server), "the source: {text}");
     }
     for (list, lock) in [("session-holds", LOCK), ("session-waits", OTHER)] {
         let locks = browser.attributes(&format!("{page} [data-testid={list}]"), "data-path").await;
         assert_eq!(locks, [lock], "{list}");
     }
 
-    // What it waits for becomes what it holds.
     kazoo.release("other holder").await.unwrap();
     browser
-        .until("it holds both", async || {
+        .wait_for("it holds both", async || {
             let locks = browser.attributes(&format!("{page} [data-testid=session-holds]"), "data-path").await;
             if locks.len() == 2 { Ok(()) } else { Err(locks) }
         })
         .await;
-    browser.keys(&Key::Escape.to_string()).await;
-    browser.until_gone(&page).await;
+    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.wait_until_gone(&page).await;
     browser.close().await;
 }

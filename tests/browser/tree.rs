@@ -1,116 +1,107 @@
-//! The tree: lazy, live, of any size, and never more than text.
-
-use std::time::Duration;
+//! The tree page.
 
 use harness::Console;
-use harness::browser::{Browser, Spans};
-use harness::presence::Missing;
-use harness::zookeeper::{self, PrivateZooKeeper, options};
+use harness::browser::Browser;
+use harness::zookeeper::{self, PERSISTENT, options};
 use serde_json::Value;
-use zookeeper_client::{Acls, Client, CreateMode};
+use zookeeper_client::Client;
 
-use crate::desk::{a_while, open, paths, prompt, row};
+use crate::FIXTURE;
+use crate::helpers::{
+    assert_prompt, has_focus, open_screen, row_paths, row_selector, short_pause, tab_to, wait_for_focus,
+    wait_for_rows,
+};
 
 const CHILDREN: usize = 100_000;
 const ROWS: &str = "[data-testid=tree-row]";
 const PANEL: &str = "[data-testid=node-panel]";
 
 #[tokio::test]
-async fn a_hundred_thousand_children_and_what_strangers_wrote_are_shown() {
-    let zookeeper = match PrivateZooKeeper::start(options()).await {
-        Ok(zookeeper) => zookeeper,
-        Err(error) => {
-            return Missing::new(error.to_string(), "ZooKeeper and Java are what is tested against").skip();
-        }
-    };
+async fn tree_shows_large_directory_and_html_as_text() {
+    let Some(zookeeper) = zookeeper::start(options()).await else { return };
     let Some(browser) = Browser::start().await else { return };
     let client = zookeeper::client(&zookeeper.connect()).await;
-    zookeeper::fill(&client, "/big", "n", CHILDREN, b"").await;
+    zookeeper::create_children(&client, "/big", "n", CHILDREN, b"").await;
     zookeeper::put(&client, "/tree/one/two", b"{\"is\": \"JSON\"}").await;
-    let console = Console::start(&zookeeper.connect()).await;
-    console.live(Duration::from_secs(30)).await;
+    let console = Console::start_live(&zookeeper.connect()).await;
 
-    open(&browser, &console, "tree").await;
-    browser.until_text(&row("tree", "/big"), "its children", |text| text.contains("100\u{202f}000")).await;
-    assert!(
-        !paths(&browser, "tree").await.contains(&"/tree/one".to_owned()),
-        "what is closed is not asked for"
-    );
-    changes_show(&browser, &client).await;
-    items_are_decoded(&browser, &client).await;
-    only_text(&browser, &client).await;
-    very_many(&browser).await;
+    open_screen(&browser, &console, "tree").await;
+    browser
+        .wait_for_text(&row_selector("tree", "/big"), "its children", |text| text.contains("100\u{202f}000"))
+        .await;
+    let rows = row_paths(&browser, "tree").await;
+    assert!(!rows.contains(&"/tree/one".to_owned()), "closed directories are not loaded");
+    check_changes(&browser, &client).await;
+    check_decoded_item(&browser, &client).await;
+    check_html_is_text(&browser, &client).await;
+    check_large_directory(&browser).await;
     browser.close().await;
 }
 
-/// Znodes come, change and go on the screen as they do in ZooKeeper.
-async fn changes_show(browser: &Browser, client: &Client) {
-    twist(browser, "/tree").await;
-    twist(browser, "/tree/one").await;
-    browser.press_on(&row("tree", "/tree/one/two")).await;
-    browser.until_text(PANEL, "the data", |text| text.contains("\"is\": \"JSON\"")).await;
-    assert!(browser.place().await.ends_with("/tree?path=/tree/one/two"));
+async fn check_changes(browser: &Browser, client: &Client) {
+    toggle(browser, "/tree").await;
+    toggle(browser, "/tree/one").await;
+    browser.click_selector(&row_selector("tree", "/tree/one/two")).await;
+    browser.wait_for_text(PANEL, "the data", |text| text.contains("\"is\": \"JSON\"")).await;
+    assert!(browser.location().await.ends_with("/tree?path=/tree/one/two"));
     client.set_data("/tree/one/two", b"other data", None).await.unwrap();
-    browser.until_text(PANEL, "the new data", |text| text.contains("other data")).await;
+    browser.wait_for_text(PANEL, "the new data", |text| text.contains("other data")).await;
     client.delete("/tree/one/two", None).await.unwrap();
-    browser.until_gone(&row("tree", "/tree/one/two")).await;
-    browser.until_text(PANEL, "that it is gone", |text| text.contains("There is no such znode")).await;
+    browser.wait_until_gone(&row_selector("tree", "/tree/one/two")).await;
+    browser.wait_for_text(PANEL, "that it was deleted", |text| text.contains("Znode not found")).await;
 
     let last = "[...document.querySelectorAll('[data-testid=tree-row]')].map(row => row.dataset.path)\
                 .filter(path => path.startsWith('/tree/one/')).at(-1) ?? null";
     let stopwatch = browser.stopwatch(last).await;
-    let mode = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    let mut spans = Spans::default();
+    let mut latencies = Vec::new();
     for number in 10..34 {
         let path = format!("/tree/one/n{number}");
-        let (stat, _) = client.create(&path, b"", &mode).await.unwrap();
-        spans.add(stopwatch.shown(&path).await - stat.ctime);
+        let (stat, _) = client.create(&path, b"", &PERSISTENT).await.unwrap();
+        latencies.push(stopwatch.time_since(stat.ctime, &path).await);
     }
-    prompt("a znode comes, to the tree", &spans);
-    twist(browser, "/tree").await;
-    browser.until_gone(&row("tree", "/tree/one")).await;
+    assert_prompt("time until a znode is in the tree", latencies);
+    toggle(browser, "/tree").await;
+    browser.wait_until_gone(&row_selector("tree", "/tree/one")).await;
 }
 
-/// An item of a Curator queue is shown as its consumers get it; what is stored is one press away.
-async fn items_are_decoded(browser: &Browser, client: &Client) {
-    let item = "/work/jobs/queue-0000000000";
+/// An item of a Curator queue is shown without its framing, which can be switched on.
+async fn check_decoded_item(browser: &Browser, client: &Client) {
+    let item = "/workers/jobs/queue-0000000000";
     let data = b"{\"to\": \"ana\"}";
     let length = u32::try_from(data.len()).unwrap().to_be_bytes();
     zookeeper::put(client, item, &[&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat()).await;
-    twist(browser, "/work").await;
-    twist(browser, "/work/jobs").await;
-    browser.press_on(&row("tree", item)).await;
-    browser.until_text(PANEL, "the item's data", |text| text.contains("\"to\": \"ana\"")).await;
-    browser.press("framing").await;
-    browser.until_text(PANEL, "what is stored", |text| text.contains("00 01 00 01 01")).await;
-    twist(browser, "/work").await;
+    toggle(browser, "/workers").await;
+    toggle(browser, "/workers/jobs").await;
+    browser.click_selector(&row_selector("tree", item)).await;
+    browser.wait_for_text(PANEL, "the item's data", |text| text.contains("\"to\": \"ana\"")).await;
+    browser.click("framing").await;
+    browser.wait_for_text(PANEL, "the data", |text| text.contains("00 01 00 01 01")).await;
+    toggle(browser, "/workers").await;
 }
 
-/// What looks like HTML is text, in a name and in data.
-async fn only_text(browser: &Browser, client: &Client) {
+async fn check_html_is_text(browser: &Browser, client: &Client) {
     let name = "<img src=x onerror=window.harmed=1>";
     let data = "<script>window.harmed=1</script><img src=x onerror=\"window.harmed=1\">";
     zookeeper::put(client, &format!("/html/{name}"), data.as_bytes()).await;
-    twist(browser, "/html").await;
+    toggle(browser, "/html").await;
     let stranger = format!("{ROWS}[data-path^='/html/']");
-    browser.until_text(&stranger, "the name", |text| text.contains(name)).await;
-    browser.press_on(&stranger).await;
-    browser.until_text(PANEL, "the data", |text| text.contains(data)).await;
-    a_while().await;
+    browser.wait_for_text(&stranger, "the name", |text| text.contains(name)).await;
+    browser.click_selector(&stranger).await;
+    browser.wait_for_text(PANEL, "the data", |text| text.contains(data)).await;
+    short_pause().await;
     assert_eq!(browser.script("return window.harmed ?? null").await, Value::Null, "a script ran");
     assert_eq!(browser.count("main img, main script").await, 0);
-    twist(browser, "/html").await;
+    toggle(browser, "/html").await;
 }
 
-/// A directory of any size is open at once, and only what can be seen is in the page.
-async fn very_many(browser: &Browser) {
-    twist(browser, "/big").await;
-    browser.find(&row("tree", "/big/n000000")).await;
-    assert!(browser.count(ROWS).await < 200, "{} rows in the page", browser.count(ROWS).await);
-    assert_eq!(
-        browser.attribute(&row("tree", "/big/n000000"), "aria-setsize").await.as_deref(),
-        Some("100000")
-    );
+/// Only visible rows are in the page.
+async fn check_large_directory(browser: &Browser) {
+    toggle(browser, "/big").await;
+    browser.find(&row_selector("tree", "/big/n000000")).await;
+    let rows = browser.count(ROWS).await;
+    assert!(rows < 200, "{rows} rows in the page");
+    let size = browser.attribute(&row_selector("tree", "/big/n000000"), "aria-setsize").await;
+    assert_eq!(size.as_deref(), Some("100000"));
     for (share, what) in [(1.0, "the end"), (0.5, "the middle"), (0.0, "the beginning")] {
         let scroll = format!(
             "const rows = document.querySelector('.rows.t-tree'); rows.scrollTop = rows.scrollHeight * {share}"
@@ -118,23 +109,95 @@ async fn very_many(browser: &Browser) {
         browser.script(&scroll).await;
         let part = (share * CHILDREN as f64) as usize / 1_000;
         browser
-            .until(&format!("the rows at {what}"), async || {
+            .wait_for(&format!("the rows at {what}"), async || {
                 let near = |path: &String| {
                     let number = path.strip_prefix("/big/n").and_then(|number| number.parse::<usize>().ok());
                     number.is_some_and(|number| (number + 500) / 1_000 == part)
                 };
-                let rows = paths(browser, "tree").await;
+                let rows = row_paths(browser, "tree").await;
                 if rows.len() < 200 && rows.iter().any(near) { Ok(()) } else { Err(rows) }
             })
             .await;
         if what == "the end" {
-            // The big directory is the first: after it come the others.
-            browser.find(&row("tree", "/big/n099999")).await;
+            browser.find(&row_selector("tree", "/big/n099999")).await;
         }
     }
 }
 
-/// Opens or closes a directory.
-async fn twist(browser: &Browser, path: &str) {
-    browser.press_on(&format!("{} .twist", row("tree", path))).await;
+#[tokio::test]
+async fn link_reveals_and_focuses_znode_in_large_directory() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::create_children(&client, "/wide", "n", 20_000, b"").await;
+    fixture.console.wait_for_znode("/wide/n019999").await;
+    let linked = row_selector("tree", "/wide/n015000");
+    open_screen(&browser, &fixture.console, "tree?path=/wide/n015000").await;
+    wait_for_focus(&browser, &linked).await;
+    zookeeper::put(&client, "/wide/a-new-child", b"").await;
+    browser.wait_for_attribute(&linked, "aria-posinset", "15002").await;
+    assert_eq!(has_focus(&browser, &linked).await, Ok(()), "the row stays focused when rows are added");
+
+    // Tab leads to the tree even if the selected row is not rendered.
+    browser.script("document.querySelector('.rows.t-tree').scrollTop = 0").await;
+    browser.wait_until_gone(&linked).await;
+    browser.script("document.querySelector('[data-testid=create-button]').focus()").await;
+    tab_to(&browser, ROWS).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn children_are_sorted_filtered_and_shown_with_values() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    for (name, data) in
+        [("billing", "{\"max\": 500}"), ("importer", "a longer value than the others"), ("mail/x", "")]
+    {
+        zookeeper::put(&client, &format!("/values/{name}"), data.as_bytes()).await;
+    }
+    fixture.console.wait_for_znode("/values/mail/x").await;
+    open_screen(&browser, &fixture.console, "tree?path=/values").await;
+    wait_for_rows(&browser, "child", &["/values/billing", "/values/importer", "/values/mail"]).await;
+    let billing = row_selector("child", "/values/billing");
+    browser.wait_for_text(&billing, "its value", |text| text.contains("{\"max\": 500}")).await;
+    client.set_data("/values/billing", b"changed", None).await.unwrap();
+    browser.wait_for_text(&billing, "the new value", |text| text.contains("changed")).await;
+
+    browser.click_selector("[data-testid=tree-sort] option[value=size]").await;
+    wait_for_rows(&browser, "child", &["/values/importer", "/values/billing", "/values/mail"]).await;
+    toggle(&browser, "/values").await;
+    browser.find(&row_selector("tree", "/values/mail")).await;
+    browser.fill("filter", "B").await;
+    wait_for_rows(&browser, "child", &["/values/billing"]).await;
+    browser.wait_until_gone(&row_selector("tree", "/values/mail")).await;
+    browser.wait_for_text("main", "the number of matches", |text| text.contains("1 match in /values")).await;
+
+    // The filter stays while its results are opened, and ends with another directory.
+    browser.click_selector(&billing).await;
+    browser.wait_for_text(PANEL, "the data", |text| text.contains("changed")).await;
+    wait_for_focus(&browser, &row_selector("tree", "/values/billing")).await;
+    assert_eq!(browser.count(&row_selector("tree", "/values/mail")).await, 0);
+    browser.click_selector(&row_selector("tree", "/")).await;
+    browser.find(&row_selector("tree", "/values/mail")).await;
+    assert!(!browser.location().await.contains("q="));
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn data_of_a_parent_is_shown_beside_its_children() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/parent", b"its own data").await;
+    zookeeper::put(&client, "/parent/child", b"").await;
+    fixture.console.wait_for_znode("/parent/child").await;
+    open_screen(&browser, &fixture.console, "tree?path=/parent").await;
+    wait_for_rows(&browser, "child", &["/parent/child"]).await;
+    browser.wait_for_text("pre.data", "the data", |text| text == "its own data").await;
+    browser.close().await;
+}
+
+async fn toggle(browser: &Browser, path: &str) {
+    browser.click_selector(&format!("{} .twist", row_selector("tree", path))).await;
 }

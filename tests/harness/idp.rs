@@ -1,8 +1,7 @@
-//! An OpenID provider of one's own: it says of itself what a provider says, gives out codes, and tokens for them, right ones or
-//! wrong ones as the test wants.
+//! An OpenID provider that issues valid and invalid tokens.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use axum::extract::{Form, State};
 use axum::http::StatusCode;
@@ -10,6 +9,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use ring::rsa::PublicKeyComponents;
@@ -19,15 +19,12 @@ use rsa::pkcs8::EncodePrivateKey as _;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-/// The console's name at the provider, and its secret.
-pub const CLIENT: &str = "zooscope";
-/// The secret.
-pub const SECRET: &str = "the-console's-own-secret";
+pub const CLIENT_ID: &str = "zooscope";
+pub const CLIENT_SECRET: &str = "the-console's-own-secret";
 
-/// A running provider. It ends with the runtime that started it.
+/// Ends with the runtime that started it.
 #[derive(Debug, Clone)]
 pub struct Idp {
-    /// Its issuer.
     pub issuer: String,
     inner: Arc<Inner>,
 }
@@ -36,7 +33,7 @@ pub struct Idp {
 struct Inner {
     keys: Keys,
     grants: Mutex<HashMap<String, Grant>>,
-    asked_for_keys: Mutex<u32>,
+    key_requests: Mutex<u32>,
 }
 
 struct Keys {
@@ -57,39 +54,31 @@ struct Grant {
     token: Option<String>,
 }
 
-/// What the console asked the browser to carry to the provider.
+/// The parameters of the redirect to the provider.
 #[derive(Debug, Clone, Default)]
-pub struct Asked {
-    /// All parameters.
+pub struct AuthorizationRequest {
     pub parameters: HashMap<String, String>,
 }
 
-/// How a token is signed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Signed {
-    /// As most providers do.
+pub enum TokenSignature {
     Rsa,
-    /// With an Ed25519 key.
     Ed25519,
-    /// With a key that is not the provider's, under the name of one that is.
+    /// With a key that is not the provider's, but has the id of one that is.
     Foreign,
-    /// With a key of a name that nobody knows.
+    /// With an unknown key id.
     Unknown,
-    /// With HS256 and the bytes of the provider's public key.
+    /// With HS256, using the provider's public key as the secret.
     Confused,
-    /// With HS256 and the console's secret.
+    /// With HS256, using the client secret.
     Shared,
-    /// Not at all, with `alg` none.
+    /// `alg` is `none`.
     Nothing,
-    /// Rightly, and changed afterwards.
+    /// Signed correctly, then changed.
     Tampered,
 }
 
-impl Asked {
-    /// Reads where the console sends the browser.
-    ///
-    /// # Panics
-    /// When it is no address of a provider.
+impl AuthorizationRequest {
     pub fn read(location: &str) -> Self {
         let query = location.split_once('?').expect("parameters").1;
         let pair = |pair: &str| {
@@ -99,10 +88,6 @@ impl Asked {
         Self { parameters: query.split('&').map(pair).collect() }
     }
 
-    /// A parameter.
-    ///
-    /// # Panics
-    /// When it is missing.
     pub fn get(&self, name: &str) -> &str {
         self.parameters.get(name).unwrap_or_else(|| panic!("`{name}` is missing in {:?}", self.parameters))
     }
@@ -126,70 +111,69 @@ fn decode(text: &str) -> String {
 }
 
 impl Idp {
-    /// Starts a provider on a port of loopback.
-    ///
-    /// # Panics
-    /// When it does not start.
     pub async fn start() -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let issuer = format!("http://{}", listener.local_addr().expect("its address"));
         let keys = Keys { rsa: rsa_key(), ed25519: ed25519_key(), foreign: rsa_key() };
-        let inner = Inner { keys, grants: Mutex::default(), asked_for_keys: Mutex::default() };
+        let inner = Inner { keys, grants: Mutex::default(), key_requests: Mutex::default() };
         let idp = Self { issuer, inner: Arc::new(inner) };
         let router = Router::new()
-            .route("/.well-known/openid-configuration", get(configuration))
-            .route("/keys", get(keys_of))
+            .route("/.well-known/openid-configuration", get(discovery_document))
+            .route("/keys", get(signing_keys))
             .route("/token", post(token))
             .with_state(idp.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         idp
     }
 
-    /// The claims of a right token for this person.
-    pub fn claims(&self, asked: &Asked, subject: &str, groups: &[&str]) -> Value {
+    /// The claims of a valid id token.
+    pub fn claims(&self, asked: &AuthorizationRequest, subject: &str, groups: &[&str]) -> Value {
         let now = zooscope::clock::now().0 / 1_000;
         json!({
-            "iss": self.issuer, "aud": CLIENT, "sub": subject, "nonce": asked.get("nonce"), "iat": now, "exp": now + 300,
+            "iss": self.issuer, "aud": CLIENT_ID, "sub": subject, "nonce": asked.get("nonce"), "iat": now, "exp": now + 300,
             "auth_time": now, "groups": groups, "preferred_username": subject,
         })
     }
 
-    /// Gives out a code for a token with these claims, signed so; for `None` the answer has no token.
-    pub fn grant(&self, asked: &Asked, claims: Option<&Value>, signed: Signed) -> String {
+    /// Issues a code for a token with these claims. With `None` the response contains no token.
+    pub fn issue_code(
+        &self,
+        asked: &AuthorizationRequest,
+        claims: Option<&Value>,
+        signed: TokenSignature,
+    ) -> String {
         let token = claims.map(|claims| self.sign(claims, signed));
-        let mut grants = self.inner.grants.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut grants = self.inner.grants.lock();
         let code = format!("code-{}", grants.len());
         grants.insert(code.clone(), Grant { challenge: asked.get("code_challenge").to_owned(), token });
         code
     }
 
-    /// An order to sign a person out, or anything else that is signed so.
-    pub fn order(&self, claims: &Value, signed: Signed) -> String {
+    pub fn sign_logout_token(&self, claims: &Value, signed: TokenSignature) -> String {
         self.sign(claims, signed)
     }
 
-    /// The claims of a right order to sign this person out.
-    pub fn order_claims(&self, subject: &str, id: &str) -> Value {
+    /// The claims of a valid logout token.
+    pub fn logout_claims(&self, subject: &str, id: &str) -> Value {
         let now = zooscope::clock::now().0 / 1_000;
         json!({
-            "iss": self.issuer, "aud": CLIENT, "sub": subject, "iat": now, "exp": now + 120, "jti": id,
+            "iss": self.issuer, "aud": CLIENT_ID, "sub": subject, "iat": now, "exp": now + 120, "jti": id,
             "events": {"http://schemas.openid.net/event/backchannel-logout": {}},
         })
     }
 
-    /// How often it was asked for its keys.
-    pub fn asked_for_keys(&self) -> u32 {
-        *self.inner.asked_for_keys.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn key_request_count(&self) -> u32 {
+        *self.inner.key_requests.lock()
     }
 
-    fn sign(&self, claims: &Value, signed: Signed) -> String {
+    fn sign(&self, claims: &Value, signed: TokenSignature) -> String {
         let keys = &self.inner.keys;
         let (alg, kid) = match signed {
-            Signed::Rsa | Signed::Foreign | Signed::Tampered => ("RS256", "rsa"),
-            Signed::Ed25519 => ("EdDSA", "ed25519"),
-            Signed::Unknown => ("RS256", "nobody-s"),
-            Signed::Confused | Signed::Shared => ("HS256", "rsa"),
-            Signed::Nothing => ("none", "rsa"),
+            TokenSignature::Rsa | TokenSignature::Foreign | TokenSignature::Tampered => ("RS256", "rsa"),
+            TokenSignature::Ed25519 => ("EdDSA", "ed25519"),
+            TokenSignature::Unknown => ("RS256", "nobody-s"),
+            TokenSignature::Confused | TokenSignature::Shared => ("HS256", "rsa"),
+            TokenSignature::Nothing => ("none", "rsa"),
         };
         let part = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
         let header = json!({"alg": alg, "kid": kid, "typ": "JWT", "jku": "http://127.0.0.1:1/keys"});
@@ -204,14 +188,14 @@ impl Idp {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes()).as_ref().to_vec()
         };
         let signature = match signed {
-            Signed::Rsa | Signed::Tampered => rsa(&keys.rsa),
-            Signed::Foreign | Signed::Unknown => rsa(&keys.foreign),
-            Signed::Ed25519 => keys.ed25519.sign(text.as_bytes()).as_ref().to_vec(),
-            Signed::Confused => shared(keys.rsa.public_key().as_ref()),
-            Signed::Shared => shared(SECRET.as_bytes()),
-            Signed::Nothing => Vec::new(),
+            TokenSignature::Rsa | TokenSignature::Tampered => rsa(&keys.rsa),
+            TokenSignature::Foreign | TokenSignature::Unknown => rsa(&keys.foreign),
+            TokenSignature::Ed25519 => keys.ed25519.sign(text.as_bytes()).as_ref().to_vec(),
+            TokenSignature::Confused => shared(keys.rsa.public_key().as_ref()),
+            TokenSignature::Shared => shared(CLIENT_SECRET.as_bytes()),
+            TokenSignature::Nothing => Vec::new(),
         };
-        let text = if signed == Signed::Tampered {
+        let text = if signed == TokenSignature::Tampered {
             let mut claims = claims.clone();
             claims["groups"] = json!(["zk"]);
             format!("{}.{}", part(&header), part(&claims))
@@ -222,7 +206,7 @@ impl Idp {
     }
 }
 
-/// A new key. `ring` signs with RSA keys and cannot generate them.
+/// `ring` cannot generate RSA keys.
 fn rsa_key() -> RsaKeyPair {
     let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, 2048).expect("an RSA key");
     RsaKeyPair::from_pkcs8(key.to_pkcs8_der().expect("PKCS #8").as_bytes()).expect("an RSA key")
@@ -233,18 +217,18 @@ fn ed25519_key() -> Ed25519KeyPair {
     Ed25519KeyPair::from_pkcs8(key.as_ref()).expect("an Ed25519 key")
 }
 
-async fn configuration(State(idp): State<Idp>) -> Json<Value> {
+async fn discovery_document(State(idp): State<Idp>) -> Json<Value> {
     let at = |path: &str| format!("{}{path}", idp.issuer);
     Json(json!({
         "issuer": idp.issuer, "authorization_endpoint": at("/authorize"), "token_endpoint": at("/token"),
         "jwks_uri": at("/keys"), "response_types_supported": ["code"], "subject_types_supported": ["public"],
-        // It offers what must not be taken.
+        // The console must not accept the last two.
         "id_token_signing_alg_values_supported": ["RS256", "EdDSA", "HS256", "none"],
     }))
 }
 
-async fn keys_of(State(idp): State<Idp>) -> Json<Value> {
-    *idp.inner.asked_for_keys.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+async fn signing_keys(State(idp): State<Idp>) -> Json<Value> {
+    *idp.inner.key_requests.lock() += 1;
     let keys = &idp.inner.keys;
     let public: PublicKeyComponents<Vec<u8>> = keys.rsa.public().into();
     let n = URL_SAFE_NO_PAD.encode(public.n);
@@ -256,16 +240,16 @@ async fn keys_of(State(idp): State<Idp>) -> Json<Value> {
     ]}))
 }
 
-/// A code is good for one token, and only with the verifier of its challenge.
+/// A code works once, with the verifier of its challenge.
 async fn token(
     State(idp): State<Idp>,
     Form(form): Form<HashMap<String, String>>,
 ) -> (StatusCode, Json<Value>) {
     let refused = (StatusCode::BAD_REQUEST, Json(json!({"error": "invalid_grant"})));
     let grant = form.get("code").and_then(|code| {
-        let mut grants = idp.inner.grants.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut grants = idp.inner.grants.lock();
         let grant = grants.get(code).cloned();
-        // It stays known, so that no other code gets its name.
+        // Keep the code, so that its name is not used again.
         grants.entry(code.clone()).and_modify(|grant| grant.challenge = "used".to_owned());
         grant
     });

@@ -1,33 +1,49 @@
-//! What the live and the browser tests share: real servers, the built console, real lock clients, a real browser, and a
-//! proxy that breaks links. Everything here is started by one test process and ends with it, however it ends.
+//! Shared by the integration tests, the browser tests and the benchmarks. All processes end with the test process.
+
+use std::fs::Permissions;
+use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 
 pub mod browser;
 pub mod console;
-pub mod corpus;
-pub mod ensemble;
-pub mod hostile;
+pub mod fixture;
 pub mod idp;
+pub mod malicious_site;
 pub mod peers;
-pub mod person;
-pub mod presence;
 pub mod proxy;
+pub mod requirements;
 pub mod scale;
-pub mod scene;
-pub mod settle;
 pub mod stream;
-pub mod terminator;
-pub mod transactions;
+pub mod tls_server;
+pub mod transaction_log;
+pub mod untrusted_strings;
+pub mod user;
+pub mod wait;
 pub mod zookeeper;
 
-pub use console::{Console, confirmed};
-pub use ensemble::Ensemble;
-pub use peers::{Peer, State};
-pub use person::Person;
-pub use scene::Scene;
-pub use settle::eventually;
+pub use console::{Console, confirmation};
+pub use fixture::{Fixture, SharedFixture};
+pub use peers::{ObjectState, Peer};
+pub use user::User;
+pub use wait::{TIMEOUT, eventually};
 
-/// Sets the cryptography of all TLS connections of the tests. A `reqwest` client cannot be built before.
+/// Prints a line that the test runner does not capture.
+pub fn print_line(line: &str) {
+    // Nothing depends on it.
+    let _ = writeln!(std::io::stderr().lock(), "{line}");
+}
+
+/// Writes a file that only its owner can read.
+pub fn write_private_file(folder: &Path, name: &str, text: &str) -> PathBuf {
+    let path = folder.join(name);
+    std::fs::write(&path, text).expect("the file is saved");
+    std::fs::set_permissions(&path, Permissions::from_mode(0o600)).expect("permissions are set");
+    path
+}
+
+/// Must be called before a `reqwest` client is built.
 pub(crate) fn install_tls_provider() {
-    // An error means that it is installed already.
+    // It fails if a provider is already installed.
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
 }

@@ -1,52 +1,50 @@
-//! Real lock and queue clients, driven by the tests: kazoo in Python, Curator in Java.
+//! Real clients, driven by the tests: kazoo in Python, Curator in Java.
 //!
-//! Both are one process each that speaks lines of JSON, and hold many clients with a session each. What they report is
-//! what their libraries say of themselves, never what is on ZooKeeper: it is the truth that the console is compared with.
+//! A peer is a process with many clients, each with its own session. It reads and writes lines of JSON. Its reports come
+//! from the library, never from ZooKeeper.
 //!
-//! | command | answer |
+//! | command | response |
 //! |---|---|
 //! | `client` *name* | opens a session: `session` |
-//! | `end` *name* | ends the session in order |
-//! | `socket` *name* | of kazoo: the addresses of the client's own socket, `own` and `server` |
-//! | `make` *name*, *object*, `kind`, `path` … | a lock or queue object of that client |
-//! | `acquire` *object* | begins to acquire, and answers at once |
-//! | `release` *object* | gives it back, or leaves; `released`, or `error` with what the library threw |
+//! | `end` *name* | closes the session |
+//! | `socket` *name* | kazoo only: the addresses of the client's connection, `own` and `server` |
+//! | `create` *name*, *object*, `kind`, `path` … | creates a lock or queue object |
+//! | `acquire` *object* | starts to acquire, and returns immediately |
+//! | `release` *object* | `released`, or `error` with the library's exception |
 //! | `turns` *object*, `hold_ms`, `rest_ms` | acquires and releases until `settle` |
-//! | `settle` | every object stays as it is; one that is away stays away |
-//! | `report` | of every object: `client`, `session`, `state` ([`State`]), `says` (what the library says) |
-//! | `tell` *object* | what the library says of the whole: `contenders`, `members`, `leader`, `length`, `value` … |
+//! | `settle` | all objects keep their state |
+//! | `report` | for each object `client`, `session`, `state` ([`ObjectState`]) and `holds` |
+//! | `describe` *object* | what the library reports: `contenders`, `members`, `leader`, `length`, `value` … |
 //! | `put`, `take`, `finish`, `give_back`, `length`, `shards` *queue* | queues |
-//! | `close`, `open` *barrier*; `downgrade`, `revoke`, `resize`, `add` *object* | what one recipe alone can |
+//! | `close`, `open` *barrier*; `downgrade`, `revoke`, `resize`, `add` *object* | for single recipes |
 
 pub(crate) mod curator;
-mod report;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{ChildStdin, Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
-use zooscope::demo::child::Child;
+use zooscope_demo::child::Child;
 
-use crate::presence::{Missing, file, program};
-pub use report::{Object, Report, State};
+use crate::requirements::{MissingRequirement, find_program, or_skip, package_file};
 
-/// How long a peer may take to answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Pending = Arc<Mutex<HashMap<u64, oneshot::Sender<Value>>>>;
 
-/// A running process of lock clients. It is killed on drop.
+/// Killed on drop.
 #[derive(Debug)]
 pub struct Peer {
-    // Declared first: its reader thread ends with it.
+    // Dropped first, which ends the reader thread.
     child: Child,
     input: Mutex<Input>,
     pending: Pending,
-    /// What its clients are, for messages: `kazoo` or `curator`.
+    /// `kazoo` or `curator`.
     pub library: &'static str,
 }
 
@@ -56,45 +54,41 @@ struct Input {
     next: u64,
 }
 
-/// A command that runs one of the Python programs with kazoo's library.
-pub(crate) fn python(name: &str) -> Result<Command, Missing> {
-    let python = program("ZOOSCOPE_PEERS_PYTHON", &["python3", "python"], "install Python 3.9 or newer")?;
+pub(crate) fn python_command(name: &str) -> Result<Command, MissingRequirement> {
+    let python =
+        find_program("ZOOSCOPE_PEERS_PYTHON", &["python3", "python"], "install Python 3.9 or newer")?;
     let mut command = Command::new(&python);
     if let Some(path) = std::env::var_os("ZOOSCOPE_PEERS_PYTHONPATH").filter(|path| !path.is_empty()) {
         command.env("PYTHONPATH", path);
     }
-    command.args(["-B", "-u"]).arg(file(name));
+    command.args(["-B", "-u"]).arg(package_file(name));
     Ok(command)
 }
 
 impl Peer {
-    /// kazoo, with the Python that `ZOOSCOPE_PEERS_PYTHON` names (else `python3`) and the libraries in
-    /// `ZOOSCOPE_PEERS_PYTHONPATH` (else where Python finds them itself).
-    ///
-    /// # Errors
-    /// When there is no Python that can import kazoo.
-    pub async fn kazoo(connect: &str) -> Result<Self, Missing> {
-        let cure =
+    /// Uses `ZOOSCOPE_PEERS_PYTHON` and `ZOOSCOPE_PEERS_PYTHONPATH`, if they are set.
+    pub async fn kazoo(connect: &str) -> Option<Self> {
+        const HINT: &str =
             "`make test` installs it; or `pip install --target DIR kazoo` and ZOOSCOPE_PEERS_PYTHONPATH=DIR";
-        let mut command = python("peers/kazoo_peer.py")?;
+        let mut command = or_skip(python_command("peers/kazoo_peer.py"))?;
         command.arg(connect);
-        Self::start("kazoo", command).await.map_err(|error| Missing::new(format!("kazoo ({error})"), cure))
+        let peer = Self::start("kazoo", command).await;
+        or_skip(peer.map_err(|error| MissingRequirement::new(format!("kazoo ({error})"), HINT)))
     }
 
-    /// Curator, run by the Java that `JAVA_HOME` or `PATH` gives, with the libraries of Debian or the class path in
-    /// `ZOOSCOPE_PEERS_CLASSPATH`.
-    ///
-    /// # Errors
-    /// When there is no JDK or no Curator.
-    pub async fn curator(connect: &str) -> Result<Self, Missing> {
-        let program = curator::program()?;
+    /// Uses the Java of `JAVA_HOME` or `PATH`, and the libraries of Debian or `ZOOSCOPE_PEERS_CLASSPATH`.
+    pub async fn curator(connect: &str) -> Option<Self> {
+        let program = or_skip(curator::program())?;
         let mut command = Command::new(program.java);
         command.args(["-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
         command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"]).arg(program.class_path);
         command.arg("CuratorPeer").arg(connect);
-        Self::start("curator", command)
-            .await
-            .map_err(|error| Missing::new(format!("Curator ({error})"), curator::CURE))
+        let peer = Self::start("curator", command).await;
+        or_skip(
+            peer.map_err(|error| {
+                MissingRequirement::new(format!("Curator ({error})"), curator::INSTALL_HINT)
+            }),
+        )
     }
 
     async fn start(library: &'static str, mut command: Command) -> Result<Self, String> {
@@ -117,27 +111,24 @@ impl Peer {
                     let _ = asked.send(answer);
                 }
             }
-            // The process is gone: whoever still waits is told so by the end of its channel.
+            // The process has ended: dropping the senders wakes all waiting tasks.
             waiting.lock().unwrap_or_else(PoisonError::into_inner).clear();
         });
         let peer = Self { child, input: Mutex::new(Input { pipe, next: 0 }), pending, library };
-        match peer.try_ask(json!({"do": "hello"})).await {
+        match peer.try_command(json!({"do": "hello"})).await {
             Ok(_) => Ok(peer),
             Err(error) => {
                 drop(peer);
-                let mut said = String::new();
+                let mut message = String::new();
                 let _ = std::io::Seek::rewind(&mut errors);
-                let _ = std::io::Read::read_to_string(&mut errors, &mut said);
-                Err(format!("{error}; it said: {}", said.trim().lines().last().unwrap_or("nothing")))
+                let _ = std::io::Read::read_to_string(&mut errors, &mut message);
+                Err(format!("{error}; last output: {}", message.trim().lines().last().unwrap_or("nothing")))
             }
         }
     }
 
-    /// Sends a command and awaits the answer, which may be an error of the library.
-    ///
-    /// # Errors
-    /// What the library threw, or that the process does not answer.
-    pub async fn try_ask(&self, mut command: Value) -> Result<Value, String> {
+    /// The error is the library's exception.
+    pub async fn try_command(&self, mut command: Value) -> Result<Value, String> {
         let (sender, receiver) = oneshot::channel();
         {
             let mut input = self.input.lock().unwrap_or_else(PoisonError::into_inner);
@@ -147,7 +138,7 @@ impl Peer {
             self.pending.lock().unwrap_or_else(PoisonError::into_inner).insert(id, sender);
             writeln!(input.pipe, "{command}").map_err(|error| error.to_string())?;
         }
-        let answer = tokio::time::timeout(ANSWER_LIMIT, receiver).await;
+        let answer = tokio::time::timeout(REPLY_TIMEOUT, receiver).await;
         let answer = answer.map_err(|_| format!("no answer to {command}"))?;
         let answer = answer.map_err(|_| "the process ended".to_owned())?;
         match answer.get("error").and_then(Value::as_str) {
@@ -156,63 +147,57 @@ impl Peer {
         }
     }
 
-    /// Sends a command that must succeed.
-    ///
-    /// # Panics
-    /// When the library throws or the process does not answer.
-    pub async fn ask(&self, command: Value) -> Value {
+    pub async fn command(&self, command: Value) -> Value {
         let text = command.to_string();
-        self.try_ask(command).await.unwrap_or_else(|error| panic!("{} {text}: {error}", self.library))
+        self.try_command(command).await.unwrap_or_else(|error| panic!("{} {text}: {error}", self.library))
     }
 
-    /// Opens a session and returns its id as the console writes it.
-    pub async fn client(&self, name: &str) -> String {
-        let answer = self.ask(json!({"do": "client", "client": name})).await;
+    /// Opens a session and returns its id, formatted like the console does.
+    pub async fn connect_client(&self, name: &str) -> String {
+        let answer = self.command(json!({"do": "client", "client": name})).await;
         answer["session"].as_str().expect("a session id").to_owned()
     }
 
-    /// Makes an object of a client; `more` are the arguments of its kind.
-    pub async fn make(&self, client: &str, object: &str, kind: &str, path: &str, more: Value) {
-        let mut command =
-            json!({"do": "make", "client": client, "object": object, "kind": kind, "path": path});
-        if let (Some(command), Value::Object(more)) = (command.as_object_mut(), more) {
-            command.extend(more);
-        }
-        self.ask(command).await;
+    /// `more` has the options of this kind.
+    pub async fn create(&self, client: &str, object: &str, kind: &str, path: &str, more: Value) {
+        let command = json!({"do": "create", "client": client, "object": object, "kind": kind, "path": path});
+        self.command(with_options(command, more)).await;
     }
 
-    /// Begins to acquire.
-    pub async fn acquire(&self, object: &str) {
-        self.ask(json!({"do": "acquire", "object": object})).await;
+    /// Opens a session and creates one object, both with this name. Returns the session id.
+    pub async fn create_client(&self, name: &str, kind: &str, path: &str, more: Value) -> String {
+        let session = self.connect_client(name).await;
+        self.create(name, name, kind, path, more).await;
+        session
     }
 
-    /// Begins to acquire, and waits until the library says that it holds.
+    /// Returns before the object holds.
+    pub async fn start_acquiring(&self, object: &str) {
+        self.command(json!({"do": "acquire", "object": object})).await;
+    }
+
+    /// Waits until the object holds.
     pub async fn hold(&self, object: &str) {
-        self.acquire(object).await;
-        self.until(object, State::Holding).await;
+        self.start_acquiring(object).await;
+        self.wait_for_state(object, ObjectState::Holding).await;
     }
 
-    /// Lets objects queue up at a lock that nobody contends for, in this order: each begins when the znode of the one before
-    /// it is there, and the first of them holds.
-    pub async fn line_up(&self, observer: &zookeeper_client::Client, directory: &str, objects: &[&str]) {
+    /// Acquires one after the other, so that the order is known. The first object holds.
+    pub async fn queue_up(&self, observer: &zookeeper_client::Client, directory: &str, objects: &[&str]) {
         for (ahead, object) in objects.iter().enumerate() {
-            self.acquire(object).await;
-            crate::zookeeper::members(observer, directory, ahead + 1).await;
+            self.start_acquiring(object).await;
+            crate::zookeeper::wait_for_children(observer, directory, ahead + 1).await;
         }
         if let Some(first) = objects.first() {
-            self.until(first, State::Holding).await;
+            self.wait_for_state(first, ObjectState::Holding).await;
         }
     }
 
-    /// Waits until an object is in this state.
-    ///
-    /// # Panics
-    /// When it is not within ten seconds.
-    pub async fn until(&self, object: &str, state: State) -> Object {
+    pub async fn wait_for_state(&self, object: &str, state: ObjectState) -> Object {
         let what = format!("{} {object} is {state:?}", self.library);
         crate::eventually(&what, Duration::from_secs(10), async || {
             let report = self.report().await;
-            match report.object(object) {
+            match report.get(object) {
                 Some(found) if found.state == state => Ok(found.clone()),
                 found => Err(found.cloned()),
             }
@@ -220,35 +205,99 @@ impl Peer {
         .await
     }
 
-    /// Gives a lock back.
-    ///
-    /// # Errors
-    /// What the library threw.
     pub async fn release(&self, object: &str) -> Result<Value, String> {
-        self.try_ask(json!({"do": "release", "object": object})).await
+        self.try_command(json!({"do": "release", "object": object})).await
     }
 
-    /// What every object says of itself.
+    pub async fn put(&self, queue: &str, data: &str) {
+        self.put_with(queue, data, json!({})).await;
+    }
+
+    /// `more` has the options of the item, such as its priority.
+    pub async fn put_with(&self, queue: &str, data: &str, more: Value) {
+        self.command(with_options(json!({"do": "put", "object": queue, "data": data}), more)).await;
+    }
+
+    /// The data of the next item, or `null` after five seconds.
+    pub async fn take(&self, queue: &str) -> Value {
+        self.command(json!({"do": "take", "object": queue})).await["data"].clone()
+    }
+
+    /// Removes the taken item. Returns `false` if another client has it.
+    pub async fn finish(&self, queue: &str) -> bool {
+        self.command(json!({"do": "finish", "object": queue})).await["finished"] == true
+    }
+
     pub async fn report(&self) -> Report {
-        let answer = self.ask(json!({"do": "report"})).await;
+        let answer = self.command(json!({"do": "report"})).await;
         serde_json::from_value(answer["objects"].clone())
             .map(Report)
             .unwrap_or_else(|error| panic!("{error} in {answer}"))
     }
 
-    /// Suspends the process with all its clients: their sessions will expire.
-    ///
-    /// # Panics
-    /// When it has ended.
+    /// Suspends the process. The sessions of its clients will expire.
     pub fn pause(&self) {
         self.child.pause().expect("the peer runs");
     }
 
-    /// Lets the process go on.
-    ///
-    /// # Panics
-    /// When it has ended.
     pub fn resume(&self) {
         self.child.resume().expect("the peer runs");
+    }
+}
+
+fn with_options(mut command: Value, options: Value) -> Value {
+    if let (Some(command), Value::Object(options)) = (command.as_object_mut(), options) {
+        command.extend(options);
+    }
+    command
+}
+
+/// All objects of a peer, by name.
+#[derive(Debug, Clone, Deserialize)]
+pub struct Report(pub BTreeMap<String, Object>);
+
+#[derive(Debug, Clone, Deserialize)]
+pub struct Object {
+    pub client: String,
+    /// Formatted like the console does.
+    pub session: String,
+    pub kind: String,
+    pub path: String,
+    pub state: ObjectState,
+    /// Whether the library reports that it holds.
+    pub holds: Option<bool>,
+    /// The exception of the last call.
+    #[serde(default)]
+    pub error: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ObjectState {
+    Idle,
+    Waiting,
+    Holding,
+    /// A member of a group, which has no holder.
+    Present,
+    /// Waits for others to leave, as in a double barrier.
+    Leaving,
+}
+
+impl Report {
+    pub fn get(&self, name: &str) -> Option<&Object> {
+        self.0.get(name)
+    }
+
+    pub fn holders(&self, path: &str) -> BTreeSet<String> {
+        self.sessions(path, ObjectState::Holding)
+    }
+
+    pub fn waiters(&self, path: &str) -> BTreeSet<String> {
+        self.sessions(path, ObjectState::Waiting)
+    }
+
+    fn sessions(&self, path: &str, state: ObjectState) -> BTreeSet<String> {
+        let there = self.0.values().filter(|object| object.path == path && object.state == state);
+        there.map(|object| object.session.clone()).collect()
     }
 }

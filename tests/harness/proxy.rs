@@ -1,4 +1,4 @@
-//! A TCP proxy that breaks links on demand: cut, stall, heal, slow down, lose a reply.
+//! A TCP proxy that simulates network failures.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// A listening proxy in front of one address. It stops on drop.
+/// Stops on drop.
 #[derive(Debug)]
 pub struct Proxy {
     address: SocketAddr,
@@ -22,25 +22,20 @@ pub struct Proxy {
 #[derive(Debug)]
 struct State {
     target: String,
-    /// Goes up with each cut: connections of an older generation end.
+    /// Increased by each cut. Connections of older generations end.
     generation: watch::Sender<u64>,
-    /// Whether new connections are refused.
     refusing: AtomicBool,
-    /// Whether bytes are held back.
     stalled: watch::Sender<bool>,
     latency_ms: AtomicU64,
-    /// How many pieces from the target are lost before the connection that they were for is cut.
+    /// How many replies to lose. The connection of a lost reply is closed.
     lose_replies: AtomicUsize,
     connections: AtomicUsize,
-    /// What is put between two pieces that the target sends, once on each connection that is open at the time.
+    /// Sent once to each open connection, between two replies.
     injected: watch::Sender<Vec<u8>>,
 }
 
 impl Proxy {
-    /// Listens on a free port of 127.0.0.1 for connections to `HOST:PORT`.
-    ///
-    /// # Panics
-    /// When there is no free port.
+    /// Forwards connections to `HOST:PORT`.
     pub async fn start(target: &str) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
@@ -61,34 +56,35 @@ impl Proxy {
             while let Some(Ok((inbound, _))) = stopping.run_until_cancelled(listener.accept()).await {
                 let state = accepting.clone();
                 let stopping = stopping.clone();
-                tokio::spawn(async move { stopping.run_until_cancelled(state.carry(inbound)).await });
+                tokio::spawn(
+                    async move { stopping.run_until_cancelled(state.forward_connection(inbound)).await },
+                );
             }
         });
         Self { address, state, stop }
     }
 
-    /// The connect string for clients.
     pub fn connect(&self) -> String {
         self.address.to_string()
     }
 
-    /// Ends every connection and refuses new ones, as an unplugged cable that is noticed.
+    /// Closes all connections and refuses new ones.
     pub fn cut(&self) {
         self.state.refusing.store(true, Ordering::SeqCst);
         self.state.generation.send_modify(|generation| *generation += 1);
     }
 
-    /// Ends every connection and takes new ones, as a restarted firewall.
+    /// Closes all connections and accepts new ones.
     pub fn reset(&self) {
         self.state.generation.send_modify(|generation| *generation += 1);
     }
 
-    /// Holds every byte back, both ways, while connections stay open: an unplugged cable that nobody notices.
+    /// Holds back all data while connections stay open.
     pub fn stall(&self) {
         self.state.stalled.send_replace(true);
     }
 
-    /// Ends all trouble. Bytes that were held back go on.
+    /// Ends all failures, and delivers the data that was held back.
     pub fn heal(&self) {
         self.state.refusing.store(false, Ordering::SeqCst);
         self.state.latency_ms.store(0, Ordering::SeqCst);
@@ -96,24 +92,22 @@ impl Proxy {
         self.state.stalled.send_replace(false);
     }
 
-    /// Delays every piece by this much, each way.
+    /// Applies to both directions.
     pub fn delay(&self, latency: Duration) {
         let millis = u64::try_from(latency.as_millis()).unwrap_or(u64::MAX);
         self.state.latency_ms.store(millis, Ordering::SeqCst);
     }
 
-    /// Loses the next piece that the target sends, and cuts the connection that it was for: the request was done, and the
-    /// client does not know.
+    /// The request is executed, but its reply is lost with the connection.
     pub fn lose_next_reply(&self) {
         self.state.lose_replies.store(1, Ordering::SeqCst);
     }
 
-    /// Says this to every client that is connected, in the target's name, between two of its replies.
+    /// Sends bytes to all clients between two replies.
     pub fn inject(&self, bytes: &[u8]) {
         self.state.injected.send_replace(bytes.to_vec());
     }
 
-    /// How many connections were made so far.
     pub fn connections(&self) -> usize {
         self.state.connections.load(Ordering::SeqCst)
     }
@@ -126,7 +120,7 @@ impl Drop for Proxy {
 }
 
 impl State {
-    async fn carry(&self, inbound: TcpStream) {
+    async fn forward_connection(&self, inbound: TcpStream) {
         if self.refusing.load(Ordering::SeqCst) {
             return;
         }
@@ -136,13 +130,13 @@ impl State {
         let (from_client, to_client) = inbound.into_split();
         let (from_target, to_target) = outbound.into_split();
         tokio::select! {
-            () = self.pump(from_client, to_target, false) => {}
-            () = self.pump(from_target, to_client, true) => {}
+            () = self.forward(from_client, to_target, false) => {}
+            () = self.forward(from_target, to_client, true) => {}
             _ = generation.changed() => {}
         }
     }
 
-    async fn pump(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf, replies: bool) {
+    async fn forward(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf, replies: bool) {
         let (mut stalled, mut injected) = (self.stalled.subscribe(), self.injected.subscribe());
         let mut piece = vec![0; 64 * 1024];
         loop {
@@ -182,7 +176,6 @@ impl State {
 mod tests {
     use super::*;
 
-    /// Answers each piece with itself.
     async fn echo() -> String {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -203,28 +196,31 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_link_breaks_and_heals() {
+    async fn broken_link_heals() {
         let proxy = Proxy::start(&echo().await).await;
         let mut stream = TcpStream::connect(proxy.connect()).await.unwrap();
         assert_eq!(ask(&mut stream).await.unwrap(), 4);
 
         proxy.stall();
         let silence = tokio::time::timeout(Duration::from_millis(100), ask(&mut stream)).await;
-        assert!(silence.is_err(), "nothing comes through while stalled");
+        assert!(silence.is_err(), "a stalled proxy transmits nothing");
         proxy.heal();
-        assert_eq!(stream.read(&mut [0; 8]).await.unwrap(), 4, "what was held back goes on");
+        assert_eq!(stream.read(&mut [0; 8]).await.unwrap(), 4, "delayed data is delivered");
 
         proxy.cut();
-        assert!(matches!(ask(&mut stream).await, Ok(0) | Err(_)), "a cut ends the connection");
+        assert!(matches!(ask(&mut stream).await, Ok(0) | Err(_)), "a cut closes the connection");
         let mut refused = TcpStream::connect(proxy.connect()).await.unwrap();
-        assert!(matches!(ask(&mut refused).await, Ok(0) | Err(_)), "and refuses new ones");
+        assert!(matches!(ask(&mut refused).await, Ok(0) | Err(_)), "new connections are refused");
         proxy.heal();
 
         proxy.lose_next_reply();
-        let mut unlucky = TcpStream::connect(proxy.connect()).await.unwrap();
-        assert!(matches!(ask(&mut unlucky).await, Ok(0) | Err(_)), "the reply is lost with its connection");
-        let mut lucky = TcpStream::connect(proxy.connect()).await.unwrap();
-        assert_eq!(ask(&mut lucky).await.unwrap(), 4);
+        let mut refused = TcpStream::connect(proxy.connect()).await.unwrap();
+        assert!(
+            matches!(ask(&mut refused).await, Ok(0) | Err(_)),
+            "the connection of a lost reply is closed"
+        );
+        let mut accepted = TcpStream::connect(proxy.connect()).await.unwrap();
+        assert_eq!(ask(&mut accepted).await.unwrap(), 4);
         assert_eq!(proxy.connections(), 3);
     }
 }

@@ -1,21 +1,18 @@
-//! What the console can carry: the measurements behind `make bench`, and behind the tests that are these in small.
-//!
-//! Each measures the console as it is built against a real ZooKeeper, and beside it a reference in the same run: what a program
-//! without a console would need for the same.
+//! The measurements of `make bench`. `integration::scale` runs them with small numbers. Each has a reference from the
+//! same run: what a program without a console needs.
 
+pub mod browser_speed;
 pub mod caches;
-pub mod crowd;
-pub mod grove;
 pub mod latency;
+pub mod many_browsers;
 pub mod memory;
-pub mod polite;
-pub mod process;
+pub mod plain_reads;
 pub mod quantiles;
-pub mod rate;
-pub mod reads;
 pub mod rescan;
 pub mod scan;
-pub mod screens;
+pub mod scan_impact;
+pub mod seeded_zookeeper;
+pub mod write_rate;
 
-pub use grove::{Grove, Shape};
 pub use quantiles::Quantiles;
+pub use seeded_zookeeper::{SeededZooKeeper, TreeSize};

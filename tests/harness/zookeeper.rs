@@ -1,26 +1,40 @@
-//! A private ZooKeeper for a test, and an independent look at its tree.
+//! Private ZooKeeper servers, and access that does not involve the console.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::try_join_all;
 use futures::stream;
-use zookeeper_client::{Acls, Client, CreateMode, Error as ZooKeeperError, MultiReadResult, Stat};
-pub use zooscope::demo::zookeeper::{Error, Options, PrivateZooKeeper, free_port};
+use zookeeper_client::{
+    Acls, Client, CreateMode, CreateOptions, Error as ZooKeeperError, MultiReadResult, Stat,
+};
+pub use zooscope_demo::zookeeper::{Error, Options, PrivateZooKeeper, free_port};
 
-/// As long as a session may be on the servers of the tests, which tick every 500 ms: a client takes its connection for lost after
-/// two fifths of it without an answer, and a busy machine may take seconds.
+use crate::requirements::or_skip;
+
+/// The maximum on the test servers. Clients give up after 2/5 of it without a reply, and a busy machine may take
+/// seconds.
 pub const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the tests start: a small heap, quick ticks, so that sessions can expire within seconds.
+/// Everybody may change znodes with these options.
+pub const PERSISTENT: CreateOptions<'_> = CreateMode::Persistent.with_acls(Acls::anyone_all());
+pub const PERSISTENT_SEQUENTIAL: CreateOptions<'_> =
+    CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
+pub const EPHEMERAL: CreateOptions<'_> = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
+pub const EPHEMERAL_SEQUENTIAL: CreateOptions<'_> =
+    CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
+
+/// Uses short ticks, so that sessions expire within seconds.
 pub fn options() -> Options {
     Options { tick_ms: 500, heap_mib: 256, ..Options::default() }
 }
 
-/// A client with a session of its own.
-///
-/// # Panics
-/// When the server does not let it in.
+/// Returns `None` and reports a skipped test if ZooKeeper is not installed.
+pub async fn start(options: Options) -> Option<PrivateZooKeeper> {
+    or_skip(PrivateZooKeeper::start(options).await)
+}
+
 pub async fn client(connect: &str) -> Client {
     Client::connector()
         .with_session_timeout(SESSION_TIMEOUT)
@@ -29,23 +43,19 @@ pub async fn client(connect: &str) -> Client {
         .expect("a client connects to the test's ZooKeeper")
 }
 
-/// A session id as the console writes it.
-pub fn session(client: &Client) -> String {
+/// Formatted like the console does.
+pub fn session_id(client: &Client) -> String {
     format!("0x{:016x}", client.session_id().0)
 }
 
-/// Makes a persistent znode with its parents; data of one that exists is replaced.
-///
-/// # Panics
-/// When ZooKeeper refuses.
+/// Creates a persistent znode and its parents, or replaces its data.
 pub async fn put(client: &Client, path: &str, data: &[u8]) {
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
     if let Some((parent, _)) = path.rsplit_once('/')
         && !parent.is_empty()
     {
-        client.mkdir(parent, &options).await.expect("the parents are made");
+        client.mkdir(parent, &PERSISTENT).await.expect("the parents are created");
     }
-    match client.create(path, data, &options).await {
+    match client.create(path, data, &PERSISTENT).await {
         Ok(_) => {}
         Err(ZooKeeperError::NodeExists) => {
             client.set_data(path, data, None).await.expect("the data is replaced");
@@ -54,60 +64,60 @@ pub async fn put(client: &Client, path: &str, data: &[u8]) {
     }
 }
 
-/// Fills a directory with so many persistent children, many a transaction: `<directory>/<prefix><number>`.
-///
-/// # Panics
-/// When ZooKeeper refuses.
-pub async fn fill(client: &Client, directory: &str, prefix: &str, count: usize, data: &[u8]) {
+/// Creates a sequential znode, and returns its path.
+pub async fn create_sequential(
+    client: &Client,
+    options: &CreateOptions<'_>,
+    prefix: &str,
+    data: &[u8],
+) -> String {
+    let created = client.create(prefix, data, options).await;
+    let (_, sequence) = created.unwrap_or_else(|error| panic!("{prefix}: {error}"));
+    format!("{prefix}{sequence}")
+}
+
+/// The name of a contender of kazoo's `Lock`.
+pub fn kazoo_contender(number: usize) -> String {
+    format!("{number:032x}__lock__{number:010}")
+}
+
+/// Creates persistent znodes named `PREFIXnnnnnn` in batches.
+pub async fn create_children(client: &Client, directory: &str, prefix: &str, count: usize, data: &[u8]) {
     const BATCH: usize = 1_000;
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    client.mkdir(directory, &options).await.expect("the directory is made");
+    client.mkdir(directory, &PERSISTENT).await.expect("the directory is made");
     let batches = (0..count).step_by(BATCH).map(|start| async move {
         let mut writer = client.new_multi_writer();
         for number in start..count.min(start + BATCH) {
-            writer
-                .add_create(
-                    &format!("{directory}/{prefix}{number:06}"),
-                    data,
-                    &CreateMode::Persistent.with_acls(Acls::anyone_all()),
-                )
-                .expect("a valid path");
+            let path = format!("{directory}/{prefix}{number:06}");
+            writer.add_create(&path, data, &PERSISTENT).expect("a valid path");
         }
         writer.commit().await.expect("a batch of znodes is created");
     });
     stream::iter(batches).buffer_unordered(4).collect::<Vec<()>>().await;
 }
 
-/// Waits until a directory has so many children, and returns their names. A contender's znode is there when it is counted,
-/// whatever its own process knows by then.
-///
-/// # Panics
-/// When it has not within ten seconds.
-pub async fn members(client: &Client, directory: &str, count: usize) -> Vec<String> {
+/// Waits until a directory has `count` children, and returns their names, sorted.
+pub async fn wait_for_children(client: &Client, directory: &str, count: usize) -> Vec<String> {
     crate::eventually(&format!("{directory} has {count} children"), Duration::from_secs(10), async || {
         match client.list_children(directory).await {
-            Ok(children) if children.len() == count => Ok(children),
+            Ok(mut children) if children.len() == count => {
+                children.sort();
+                Ok(children)
+            }
             other => Err(other),
         }
     })
     .await
 }
 
-/// A znode as a walk found it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Seen {
-    /// Its stat.
+pub struct WalkedZnode {
     pub stat: Stat,
-    /// Its data.
     pub data: Vec<u8>,
 }
 
-/// Walks the tree at and below a path with a client that has nothing to do with the console, generation by generation.
-/// ZooKeeper's own `/zookeeper` is left out, and so is what goes away while walking.
-///
-/// # Panics
-/// When ZooKeeper does not answer.
-pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, Seen> {
+/// Reads a tree level by level. Skips `/zookeeper`, and znodes that are deleted meanwhile.
+pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> {
     const BATCH: usize = 500;
     let mut found = BTreeMap::new();
     let mut generation = vec![root.to_owned()];
@@ -122,7 +132,7 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, Seen> {
             let results = reader.commit().await.expect("a batch is read");
             for (path, pair) in paths.iter().zip(results.chunks(2)) {
                 if let [MultiReadResult::Data { data, stat }, MultiReadResult::Children { children }] = pair {
-                    found.insert(path.clone(), Seen { stat: *stat, data: data.clone() });
+                    found.insert(path.clone(), WalkedZnode { stat: *stat, data: data.clone() });
                     let parent = path.trim_end_matches('/');
                     let children = children.iter().map(|child| format!("{parent}/{child}"));
                     next.extend(children.filter(|child| child != "/zookeeper"));
@@ -132,4 +142,49 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, Seen> {
         generation = next;
     }
     found
+}
+
+/// An ensemble of three servers on 127.0.0.1 to 127.0.0.3.
+#[derive(Debug)]
+pub struct Ensemble {
+    pub servers: Vec<PrivateZooKeeper>,
+}
+
+impl Ensemble {
+    /// Each server has an address of its own, so that all AdminServers can use the same port. Returns `None` and
+    /// reports a skipped test if ZooKeeper or the addresses are missing.
+    pub async fn start(more: Options) -> Option<Self> {
+        or_skip(Self::try_start(&more).await)
+    }
+
+    async fn try_start(more: &Options) -> Result<Self, Error> {
+        let address = |id: u8| std::net::IpAddr::from([127, 0, 0, id]);
+        let admin_port = free_port(address(1))?;
+        let mut quorum = Vec::new();
+        for id in 1..=3 {
+            let (follow, elect) = (free_port(address(id))?, free_port(address(id))?);
+            quorum.push(format!("server.{id}={}:{follow}:{elect}", address(id)));
+        }
+        let start = |id: u8| {
+            let mut extra = more.extra.clone();
+            extra.extend(quorum.iter().cloned());
+            PrivateZooKeeper::start(Options {
+                address: address(id),
+                admin_port: Some(admin_port),
+                my_id: Some(id),
+                extra,
+                ..more.clone()
+            })
+        };
+        Ok(Self { servers: try_join_all((1..=3).map(start)).await? })
+    }
+
+    pub fn connect(&self) -> String {
+        let servers: Vec<_> = self.servers.iter().map(PrivateZooKeeper::connect).collect();
+        servers.join(",")
+    }
+
+    pub fn options() -> Options {
+        Options { heap_mib: 128, ..options() }
+    }
 }

@@ -1,4 +1,4 @@
-"""kazoo's recipes, driven line by line. harness/peers.rs says what the commands are."""
+"""Executes commands with kazoo. They are documented in harness/peers.rs."""
 
 import json
 import logging
@@ -30,12 +30,12 @@ def report(one):
         "kind": one.kind,
         "path": one.path,
         "state": one.state,
-        "says": one.says(),
+        "holds": one.holds(),
         "error": one.error,
     }
 
 
-def obey(command):
+def execute(command):
     do = command["do"]
     if do == "hello":
         return {}
@@ -45,7 +45,7 @@ def obey(command):
         CLIENTS[command["client"]] = zk
         return {"session": session(zk)}
     if do == "socket":
-        # The client's own socket: where it comes from and which server it talks to.
+        # The addresses of the client and of its server.
         sock = CLIENTS[command["client"]]._connection._socket
         return {"own": list(sock.getsockname()[:2]), "server": list(sock.getpeername()[:2])}
     if do == "end":
@@ -55,7 +55,7 @@ def obey(command):
         zk.stop()
         zk.close()
         return {}
-    if do == "make":
+    if do == "create":
         client = command["client"]
         OBJECTS[command["object"]] = KINDS[command["kind"]](CLIENTS[client], client, command)
         return {}
@@ -65,8 +65,8 @@ def obey(command):
     if do == "report":
         return {"objects": {name: report(one) for name, one in list(OBJECTS.items()) if one.reported}}
     one = OBJECTS[command["object"]]
-    if do == "tell":
-        return one.tell()
+    if do == "describe":
+        return one.describe()
     if do == "acquire":
         one.acquire()
         return {}
@@ -95,13 +95,13 @@ def obey(command):
     if do == "give_back":
         return {"given_back": one.give_back()}
     if do == "length":
-        return {"length": one.tell()["length"]}
-    raise ValueError("no such command: " + do)
+        return {"length": one.describe()["length"]}
+    raise ValueError("unknown command: " + do)
 
 
 def answer(command):
     try:
-        reply = obey(command)
+        reply = execute(command)
     except Exception as error:
         reply = {"error": "%s: %s" % (type(error).__name__, error)}
     reply["id"] = command["id"]
@@ -109,7 +109,7 @@ def answer(command):
         print(json.dumps(reply), flush=True)
 
 
-# Each command has a thread of its own: a `take` that waits must not keep a `report` waiting.
+# Use a thread for each command, because some of them wait.
 for line in sys.stdin:
     threading.Thread(target=answer, args=(json.loads(line),), daemon=True).start()
 for zk in list(CLIENTS.values()):

@@ -1,4 +1,4 @@
-"""kazoo's recipes as objects that a test drives: what each can be told to do, and what it says of itself."""
+"""kazoo's recipes with a common interface."""
 
 import datetime
 import threading
@@ -13,14 +13,14 @@ from kazoo.recipe.partitioner import SetPartitioner
 from kazoo.recipe.party import Party, ShallowParty
 from kazoo.recipe.queue import LockingQueue, Queue
 
-# Set when everybody shall stay as they are.
+# When set, objects that take turns keep their current state.
 SETTLED = threading.Event()
 
 
 class Recipe:
     """One object of a client."""
 
-    # Whether a report tells of it.
+    # Whether it is listed in reports.
     reported = True
 
     def __init__(self, zk, client, command):
@@ -32,12 +32,12 @@ class Recipe:
     def build(self, command):
         raise NotImplementedError
 
-    def says(self):
-        """What the library answers when it is asked whether it holds."""
+    def holds(self):
+        """Whether the library reports that it holds. None if it cannot tell."""
         return None
 
-    def tell(self):
-        """What the library says of the whole of it."""
+    def describe(self):
+        """What the library reports about all participants."""
         return {}
 
     def acquire(self):
@@ -47,7 +47,7 @@ class Recipe:
         raise NotImplementedError
 
     def begin(self, state, work):
-        # Said before the thread starts, so that a report right after the command does not find the old state.
+        # Set the state before the thread starts, so that a following report does not return the old one.
         self.state = state
         threading.Thread(target=self.guard, args=(work,), daemon=True).start()
 
@@ -60,7 +60,7 @@ class Recipe:
 
 
 class PersistentSemaphore(Semaphore):
-    """A semaphore whose leases stay when their client dies, as Salt's zk_concurrency makes it of kazoo's."""
+    """A semaphore whose leases outlive their client, like in Salt's zk_concurrency."""
 
     def _get_lease(self, data=None):
         leases = self.client.get_children(self.path, self._watch_lease_change)
@@ -71,7 +71,7 @@ class PersistentSemaphore(Semaphore):
 
 
 class HandWrittenLock:
-    """A lock after ZooKeeper's documentation, with names that no library uses."""
+    """The lock of ZooKeeper's documentation, with znode names that no library uses."""
 
     def __init__(self, zk, path, identifier):
         self.zk, self.path, self.identifier = zk, path, identifier
@@ -118,10 +118,10 @@ class Contender(Recipe):
             self.it = self.LOCKS[self.kind](self.zk, self.path, self.identifier)
             self.options = {"ephemeral": command.get("ephemeral", True), "timeout": command.get("timeout")}
 
-    def says(self):
+    def holds(self):
         return bool(self.it.is_acquired)
 
-    def tell(self):
+    def describe(self):
         if self.kind in self.SEMAPHORES:
             return {"holders": self.it.lease_holders(), "waiters": self.it.client.Lock(self.it.lock_path).contenders()}
         return {"contenders": self.it.contenders()}
@@ -145,7 +145,7 @@ class Contender(Recipe):
                 self.it.acquire(**self.options)
                 self.state = "holding"
                 SETTLED.wait(hold)
-                # Told to settle while it holds: it keeps holding.
+                # Keep holding if it must settle now.
                 if SETTLED.is_set():
                     return
                 self.it.release()
@@ -156,7 +156,7 @@ class Contender(Recipe):
 
 
 class Takeover(Recipe):
-    """A home-made election with the znodes of kazoo's Lock, which the newest candidate wins. Older ones stand by."""
+    """An election with the znodes of kazoo's Lock, in which the newest candidate wins."""
 
     def build(self, command):
         self.it = Lock(self.zk, self.path, self.identifier)
@@ -164,19 +164,19 @@ class Takeover(Recipe):
     def acquire(self):
         self.zk.ensure_path(self.path)
         self.node = self.zk.create(self.it.create_path, self.it.data, ephemeral=True, sequence=True)
-        self.look()
+        self.update()
 
     def newer(self, watch=None):
         names = self.zk.get_children(self.path, watch)
         return sorted((name for name in names if name[-10:] > self.node[-10:]), key=lambda name: name[-10:])
 
-    def look(self, event=None):
+    def update(self, event=None):
         while self.node:
             newer = self.newer()
-            if newer and self.zk.exists(self.path + "/" + newer[0], self.look):
+            if newer and self.zk.exists(self.path + "/" + newer[0], self.update):
                 self.state = "waiting"
                 return
-            if not newer and not self.newer(self.look):
+            if not newer and not self.newer(self.update):
                 self.state = "holding"
                 return
 
@@ -187,16 +187,16 @@ class Takeover(Recipe):
 
 
 class Candidate(Recipe):
-    """An election: the leader leads until it is told to stop."""
+    """An election. The leader leads until `release`."""
 
     def build(self, command):
         self.it = Election(self.zk, self.path, self.identifier)
         self.done, self.stopped = threading.Event(), threading.Event()
 
-    def says(self):
+    def holds(self):
         return bool(self.it.lock.is_acquired)
 
-    def tell(self):
+    def describe(self):
         return {"contenders": self.it.contenders()}
 
     def acquire(self):
@@ -221,13 +221,13 @@ class Candidate(Recipe):
         return self.stopped.wait(10)
 
 
-class Participant(Recipe):
-    """A double barrier: `acquire` enters, and `release` leaves and does not wait for the others."""
+class DoubleBarrierParticipant(Recipe):
+    """A double barrier. `acquire` enters, and `release` leaves without waiting for the others."""
 
     def build(self, command):
         self.it = DoubleBarrier(self.zk, self.path, command["members"], self.identifier)
 
-    def says(self):
+    def holds(self):
         return bool(self.it.participating)
 
     def acquire(self):
@@ -246,8 +246,8 @@ class Participant(Recipe):
         return True
 
 
-class Visitor(Recipe):
-    """A barrier: `acquire` waits until it opens."""
+class BarrierWaiter(Recipe):
+    """A barrier. `acquire` waits until it opens."""
 
     def build(self, command):
         self.it = Barrier(self.zk, self.path)
@@ -266,16 +266,15 @@ class Visitor(Recipe):
         self.begin("waiting", work)
 
 
-class Member(Recipe):
-    """A party."""
+class PartyMember(Recipe):
 
     def build(self, command):
         self.it = {"Party": Party, "ShallowParty": ShallowParty}[self.kind](self.zk, self.path, self.identifier)
 
-    def says(self):
+    def holds(self):
         return bool(self.it.participating)
 
-    def tell(self):
+    def describe(self):
         return {"members": sorted(self.it), "length": len(self.it)}
 
     def acquire(self):
@@ -288,14 +287,14 @@ class Member(Recipe):
         return answer
 
 
-class Tenant(Recipe):
-    """A lease until a time. An object that obtained it says so for ever, so each attempt is an object of its own."""
+class LeaseHolder(Recipe):
+    """A lease. kazoo never updates a lease object, so each attempt creates a new one."""
 
     def build(self, command):
         self.it, self.count = None, command.get("count")
         self.duration = datetime.timedelta(seconds=command.get("seconds", 600))
 
-    def says(self):
+    def holds(self):
         return bool(self.it)
 
     def acquire(self):
@@ -306,21 +305,21 @@ class Tenant(Recipe):
         self.state = "holding" if self.it else "idle"
 
 
-class Partner(Recipe):
-    """A set that is divided among its partners; `release` leaves it."""
+class PartitionerMember(Recipe):
+    """A set that is divided among its members. `release` leaves it."""
 
     def build(self, command):
         self.it, self.set = None, command["set"]
 
-    def says(self):
+    def holds(self):
         return self.it is not None and self.it.acquired
 
-    def tell(self):
+    def describe(self):
         return {"partition": sorted(self.it), "state": str(self.it.state)}
 
     def acquire(self):
         def work():
-            # The boundary is how long nobody may come or go before the set is divided.
+            # How long membership must be stable before the set is divided.
             self.it = SetPartitioner(self.zk, self.path, self.set, identifier=self.identifier, time_boundary=0.5)
             while not self.it.failed:
                 if self.it.release:
@@ -340,9 +339,7 @@ class Partner(Recipe):
         return True
 
 
-class Total(Recipe):
-    """A counter, which nobody holds."""
-
+class SharedCounter(Recipe):
     reported = False
 
     def build(self, command):
@@ -351,23 +348,21 @@ class Total(Recipe):
     def add(self, amount):
         self.it += amount
 
-    def tell(self):
+    def describe(self):
         return {"value": self.it.value}
 
 
-class Work(Recipe):
-    """A queue."""
-
+class QueueClient(Recipe):
     reported = False
 
     def build(self, command):
         self.it = {"Queue": Queue, "LockingQueue": LockingQueue}[self.kind](self.zk, self.path)
 
-    def tell(self):
-        told = {"length": len(self.it)}
+    def describe(self):
+        state = {"length": len(self.it)}
         if self.kind == "LockingQueue":
-            told["holds"] = self.it.holds_lock()
-        return told
+            state["holds"] = self.it.holds_lock()
+        return state
 
     def put(self, data, priority):
         self.it.put(data, priority)
@@ -391,14 +386,14 @@ KINDS = {
     "HandWrittenLock": Contender,
     "Election": Candidate,
     "Takeover": Takeover,
-    "DoubleBarrier": Participant,
-    "Barrier": Visitor,
-    "Party": Member,
-    "ShallowParty": Member,
-    "NonBlockingLease": Tenant,
-    "MultiNonBlockingLease": Tenant,
-    "SetPartitioner": Partner,
-    "Counter": Total,
-    "Queue": Work,
-    "LockingQueue": Work,
+    "DoubleBarrier": DoubleBarrierParticipant,
+    "Barrier": BarrierWaiter,
+    "Party": PartyMember,
+    "ShallowParty": PartyMember,
+    "NonBlockingLease": LeaseHolder,
+    "MultiNonBlockingLease": LeaseHolder,
+    "SetPartitioner": PartitionerMember,
+    "Counter": SharedCounter,
+    "Queue": QueueClient,
+    "LockingQueue": QueueClient,
 }

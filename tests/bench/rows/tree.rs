@@ -1,124 +1,172 @@
-//! Rows about the size of the tree.
+//! Measurements of large trees.
 
 use std::error::Error;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use harness::scale::grove::{Budget, Grove, ROOT, Shape};
-use harness::scale::quantiles::millis;
-use harness::scale::{caches, memory, polite, rescan, scan};
+use harness::Console;
+use harness::console::{CLUSTER, encode_query};
+use harness::scale::quantiles::format_millis;
+use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
+use harness::scale::{caches, memory, rescan, scan, scan_impact};
+use zooscope_protocol::search::SearchPage;
 
-use super::{WALK, mebibytes, seconds, span, thousands, znodes};
+use super::{WALK_COMMAND, format_count, format_mebibytes, format_seconds, measurement_time, znode_count};
 use crate::table::Row;
 
-/// The heap of a server for a million znodes, and how long a console may take for them.
+/// For a million znodes.
 const HEAP_MIB: u32 = 3_072;
-const LIMIT: Duration = Duration::from_secs(300);
-/// How often a scan is measured; the fastest counts, of the console and of the reference alike.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
+/// The fastest scan counts, for the console and for the reference.
 const SCANS: usize = 3;
-/// How often the scan beside a cache is, which is short; a cache is measured once, for it takes a minute.
-const SHORT_SCANS: usize = 5;
-/// How many bytes each znode has.
-const BYTES: usize = 64;
+/// A cache is measured once, because it takes a minute.
+const SCANS_BESIDE_CACHE: usize = 5;
+const BYTES_PER_ZNODE: usize = 64;
 
-/// The tree of a first scan against the caches of the libraries: each by its own clock, the start of its process apart.
-pub(super) async fn caches() -> Result<Vec<Row>, Box<dyn Error>> {
-    let each = (znodes() / 1_000).max(1);
-    let whole = Grove::plant(Shape { directories: 100, each, bytes: BYTES }, 1_024).await?;
-    let kazoo = caches::kazoo(&whole.zookeeper.connect(), ROOT).await?;
-    let mut rows = vec![against(&whole, "kazoo's TreeCache", kazoo, 200.0).await];
+/// Compares the first scan with the caches of kazoo and Curator, without the start of the process.
+pub(super) async fn library_caches() -> Result<Vec<Row>, Box<dyn Error>> {
+    let each = (znode_count() / 1_000).max(1);
+    let whole = SeededZooKeeper::start(
+        TreeSize { directories: 100, znodes_each: each, bytes_each: BYTES_PER_ZNODE },
+        1_024,
+    )
+    .await?;
+    let kazoo = caches::time_kazoo_cache(&whole.zookeeper.connect(), ROOT).await?;
+    let mut rows = vec![compare_with_cache(&whole, "kazoo's TreeCache", kazoo, 200.0).await];
     drop(whole);
-    let directories = (caches::CURATOR_MOST / each).clamp(1, 100);
-    let part = Grove::plant(Shape { directories, each, bytes: BYTES }, 1_024).await?;
-    let curator = caches::curator(&part.zookeeper.connect(), ROOT).await?;
-    rows.push(against(&part, "Curator's CuratorCache", curator, 40.0).await);
+    let directories = (caches::CURATOR_MAX_ZNODES / each).clamp(1, 100);
+    let part = SeededZooKeeper::start(
+        TreeSize { directories, znodes_each: each, bytes_each: BYTES_PER_ZNODE },
+        1_024,
+    )
+    .await?;
+    let curator = caches::time_curator_cache(&part.zookeeper.connect(), ROOT).await?;
+    rows.push(compare_with_cache(&part, "Curator's CuratorCache", curator, 40.0).await);
     Ok(rows)
 }
 
-async fn against(grove: &Grove, name: &str, cache: caches::Cached, must: f64) -> Row {
-    let Shape { directories, .. } = grove.shape;
-    let leaves = grove.shape.leaves();
+async fn compare_with_cache(
+    seeded: &SeededZooKeeper,
+    name: &str,
+    cache: caches::CacheTiming,
+    must: f64,
+) -> Row {
+    let TreeSize { directories, .. } = seeded.size;
+    let leaves = seeded.size.leaf_count();
     let (mut took, mut started) = (Duration::MAX, Duration::MAX);
-    for _ in 0..SHORT_SCANS {
-        let scanned = scan::scan(grove, Budget::Default, LIMIT).await;
-        (took, started) = (took.min(scanned.scan), started.min(scanned.took));
+    for _ in 0..SCANS_BESIDE_CACHE {
+        let scanned = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await;
+        (took, started) = (took.min(scanned.scan_duration), started.min(scanned.since_start));
     }
     let ratio = cache.took.as_secs_f64() / took.as_secs_f64();
     let count = leaves + directories + 1;
-    Row {
-        what: format!("first scan of {} znodes, against {name}", thousands(leaves)),
-        measured: format!("{} ({} from the start of the process)", seconds(took), seconds(started)),
-        reference: match cache.znodes {
-            whole if whole == count => seconds(cache.took),
-            some => format!("{} for {} of {}", seconds(cache.took), thousands(some), thousands(count)),
+    Row::new(
+        format!("first scan of {} znodes, against {name}", format_count(leaves)),
+        format!("{} ({} from the start of the process)", format_seconds(took), format_seconds(started)),
+        format!("{must} times faster"),
+        ratio >= must && cache.znodes == count,
+    )
+    .with_reference(
+        match cache.znodes {
+            whole if whole == count => format_seconds(cache.took),
+            some => format!(
+                "{} for {} of {}",
+                format_seconds(cache.took),
+                format_count(some),
+                format_count(count)
+            ),
         },
-        ratio: Some(ratio),
-        must: format!("{must} times as fast"),
-        met: ratio >= must && cache.znodes == count,
-    }
+        Some(ratio),
+    )
 }
 
-/// One directory of 300,000.
-pub(super) async fn wide() -> Result<Vec<Row>, Box<dyn Error>> {
-    let shape = Shape { directories: 1, each: znodes() * 3 / 10, bytes: BYTES };
-    let grove = Grove::plant(shape, 2_048).await?;
-    let walked = walk(&grove)?;
-    let scanned = scan::scan(&grove, Budget::Default, LIMIT).await;
-    let whole = scanned.znodes >= (shape.leaves() + 2) as u64;
-    Ok(vec![Row {
-        what: format!(
-            "one directory of {} children, mirrored, against bare multi-reads",
-            thousands(shape.each)
+pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
+    let size = TreeSize { directories: 1, znodes_each: znode_count() * 3 / 10, bytes_each: BYTES_PER_ZNODE };
+    let seeded = SeededZooKeeper::start(size, 2_048).await?;
+    let walked = walk_in_own_process(&seeded)?;
+    let scanned = scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await;
+    let complete = scanned.znodes >= (size.leaf_count() + 2) as u64;
+    Ok(vec![
+        Row::new(
+            format!(
+                "one directory of {} children, mirrored; reference: plain multi-reads",
+                format_count(size.znodes_each)
+            ),
+            format!("{}{}", format_seconds(scanned.since_start), if complete { "" } else { ", not whole" }),
+            "mirrored",
+            complete,
+        )
+        .with_reference(
+            format_seconds(walked),
+            Some(scanned.since_start.as_secs_f64() / walked.as_secs_f64()),
         ),
-        measured: format!("{}{}", seconds(scanned.took), if whole { "" } else { ", not whole" }),
-        reference: seconds(walked),
-        ratio: Some(scanned.took.as_secs_f64() / walked.as_secs_f64()),
-        must: "mirrored".to_owned(),
-        met: whole,
-    }])
+    ])
 }
 
-/// The rows that share a tree of a million.
-pub(super) async fn million(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Row>, Box<dyn Error>> {
-    let directories = (znodes() / 1_000).clamp(20, 1_000);
-    let shape = Shape { directories, each: znodes() / directories, bytes: BYTES };
-    let grove = Grove::plant(shape, HEAP_MIB).await?;
-    let count = thousands(shape.leaves());
+/// The rows that share one large tree.
+pub(super) async fn large_tree(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Row>, Box<dyn Error>> {
+    let directories = (znode_count() / 1_000).clamp(20, 1_000);
+    let size =
+        TreeSize { directories, znodes_each: znode_count() / directories, bytes_each: BYTES_PER_ZNODE };
+    let seeded = SeededZooKeeper::start(size, HEAP_MIB).await?;
+    let count = format_count(size.leaf_count());
     let mut rows = Vec::new();
     if is_wanted("scan") {
         let (mut took, mut unlimited, mut walked) = (Duration::MAX, Duration::MAX, Duration::MAX);
         for _ in 0..SCANS {
-            walked = walked.min(walk(&grove)?);
-            took = took.min(scan::scan(&grove, Budget::Default, LIMIT).await.took);
-            unlimited = unlimited.min(scan::scan(&grove, Budget::Unlimited, LIMIT).await.took);
+            walked = walked.min(walk_in_own_process(&seeded)?);
+            took = took.min(scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await.since_start);
+            unlimited =
+                unlimited.min(scan::measure(&seeded, Budget::Unlimited, SCAN_TIMEOUT).await.since_start);
         }
         let what = format!("first scan of {count} znodes until live");
-        rows.push(compared(format!("{what}; against bare multi-reads"), took, walked, 2.0, seconds));
-        rows.push(compared(format!("{what}; against an unlimited rate"), took, unlimited, 1.5, seconds));
+        rows.push(duration_row(
+            format!("{what}; against plain multi-reads"),
+            took,
+            walked,
+            2.0,
+            format_seconds,
+        ));
+        rows.push(duration_row(
+            format!("{what}; against an unlimited rate"),
+            took,
+            unlimited,
+            1.5,
+            format_seconds,
+        ));
     }
     if is_wanted("rescan") {
-        rows.push(told(&rescan::measure(&grove, LIMIT).await, &count));
+        rows.push(rescan_row(&rescan::measure(&seeded, SCAN_TIMEOUT).await, &count));
     }
-    if is_wanted("polite") {
-        let polite::Politeness { alone, beside, scan } = polite::measure(&grove, span() / 2).await;
+    if is_wanted("search") {
+        rows.extend(search_rows(&seeded, &count).await);
+    }
+    if is_wanted("impact") {
+        let scan_impact::ScanImpact { without_console: alone, during_scan: beside, scan_duration: scan } =
+            scan_impact::measure(&seeded, measurement_time() / 2).await;
         for (name, beside, alone) in
             [("reads", beside.reads, alone.reads), ("writes", beside.writes, alone.writes)]
         {
-            let scanned = format!("while {count} znodes are scanned ({} a scan)", seconds(scan));
-            for (percent, most) in [(50.0, 1.2), (99.0, 1.5)] {
-                let what = format!("another client's {name}, p{percent}, {scanned}");
-                rows.push(compared(what, beside.percent(percent), alone.percent(percent), most, millis));
-            }
+            let scanned = format!("during scans of {count} znodes ({} each)", format_seconds(scan));
+            let what = |percentile| format!("another client's {name}, {percentile}, {scanned}");
+            let [median, slow] =
+                [50.0, 99.0].map(|percent| (beside.percentile(percent), alone.percentile(percent)));
+            rows.push(duration_row(what("p50"), median.0, median.1, 1.2, format_millis));
+            let is_short = slow.0 < Duration::from_millis(5);
+            rows.push(
+                Row::new(what("p99"), format_millis(slow.0), "under 5 ms", is_short)
+                    .with_reference(format_millis(slow.1), None),
+            );
         }
     }
     if is_wanted("memory") {
-        rows.extend(resident(&grove, &count).await?);
+        rows.extend(memory_rows(&seeded, &count).await?);
     }
     Ok(rows)
 }
 
-/// A duration that may be at most so many times the reference.
-fn compared(
+/// A row whose duration may be at most `most` times the reference.
+fn duration_row(
     what: String,
     measured: Duration,
     reference: Duration,
@@ -126,95 +174,135 @@ fn compared(
     text: fn(Duration) -> String,
 ) -> Row {
     let ratio = measured.as_secs_f64() / reference.as_secs_f64();
-    Row {
-        what,
-        measured: text(measured),
-        reference: text(reference),
-        ratio: Some(ratio),
-        must: format!("at most {most}"),
-        met: ratio <= most,
-    }
+    Row::new(what, text(measured), format!("at most {most}"), ratio <= most)
+        .with_reference(text(reference), Some(ratio))
 }
 
-fn told(rescanned: &rescan::Rescanned, count: &str) -> Row {
-    let exact = rescanned.told == Some(rescan::DIFFER);
-    let frames = rescanned.changed.iter().all(|frames| *frames == 1);
-    let still = rescanned.unchanged.iter().all(|frames| *frames == 0);
-    Row {
-        what: format!("rescan of {count} znodes after a lost session, 10 changed meanwhile"),
-        measured: format!(
+fn rescan_row(rescanned: &rescan::RescanResult, count: &str) -> Row {
+    let exact = rescanned.reported_differences == Some(rescan::EXPECTED_DIFFERENCES);
+    let frames = rescanned.changed_frames.iter().all(|frames| *frames == 1);
+    let unchanged = rescanned.unchanged_frames.iter().all(|frames| *frames == 0);
+    Row::new(
+        format!("rescan of {count} znodes after a lost session, 10 changed meanwhile"),
+        format!(
             "{} differ, {}, {}; live after {}",
-            rescanned.told.map_or_else(|| "unknown".to_owned(), |told| told.to_string()),
+            rescanned
+                .reported_differences
+                .map_or_else(|| "unknown".to_owned(), |reported| reported.to_string()),
             if frames {
-                "one frame for each screen".to_owned()
+                "one frame for each changed view".to_owned()
             } else {
-                format!("frames {:?}", rescanned.changed)
+                format!("frames {:?}", rescanned.changed_frames)
             },
-            if still {
-                "none for others".to_owned()
+            if unchanged {
+                "none for the others".to_owned()
             } else {
-                format!("for others {:?}", rescanned.unchanged)
+                format!("for the others {:?}", rescanned.unchanged_frames)
             },
-            seconds(rescanned.live)
+            format_seconds(rescanned.recovery_time)
         ),
-        reference: format!("{} differ: 10, and 6 parents", rescan::DIFFER),
-        ratio: None,
-        must: "exactly the differences, no flicker".to_owned(),
-        met: exact && frames && still,
+        "exactly the differences",
+        exact && frames && unchanged,
+    )
+    .with_reference(format!("{} differ: 10 znodes and 6 parents", rescan::EXPECTED_DIFFERENCES), None)
+}
+
+async fn search_rows(seeded: &SeededZooKeeper, count: &str) -> [Row; 2] {
+    let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await.console;
+    let (mut missing, mut frequent, mut complete) = (Duration::MAX, Duration::MAX, true);
+    for _ in 0..SCANS {
+        let (took, searched) = time_search(&console, "timeout").await;
+        missing = missing.min(took);
+        complete &= searched >= seeded.size.leaf_count() as u64;
+        frequent = frequent.min(time_search(&console, "data:xx").await.0);
+    }
+    [
+        Row::new(
+            format!("search of {count} znodes for a word that does not occur"),
+            format!("{}{}", format_seconds(missing), if complete { "" } else { ", not whole" }),
+            "under 1 s",
+            complete && missing < Duration::from_secs(1),
+        ),
+        Row::new(
+            "the same for a frequent word: first page",
+            format_millis(frequent),
+            "under 50 ms",
+            frequent < Duration::from_millis(50),
+        ),
+    ]
+}
+
+/// Requests pages until one has a match. Also returns the number of znodes that were searched.
+async fn time_search(console: &Console, query: &str) -> (Duration, u64) {
+    let started = Instant::now();
+    let (mut after, mut searched) = (String::new(), 0);
+    loop {
+        let address = format!("/clusters/{CLUSTER}/search?q={query}{after}");
+        let page: SearchPage = console.get_json(&address).await;
+        searched += page.searched;
+        match page.next.filter(|_| page.items.is_empty()) {
+            Some(next) => after = format!("&after={}", encode_query(next.as_str())),
+            None => return (started.elapsed(), searched),
+        }
     }
 }
 
-async fn resident(grove: &Grove, count: &str) -> Result<Vec<Row>, Box<dyn Error>> {
-    let shape = grove.shape;
-    let bare = harness::zookeeper::PrivateZooKeeper::start(harness::zookeeper::options()).await?;
-    let empty = harness::Console::start(&bare.connect()).await;
-    empty.live(LIMIT).await;
-    let base = memory::settled(&empty, LIMIT / 10).await.ok_or("the operating system tells no memory")?;
-    let console = scan::scan(grove, Budget::Default, LIMIT).await.console;
-    let full = memory::settled(&console, LIMIT / 10).await.ok_or("the operating system tells no memory")?;
-    let each = full as f64 / shape.leaves() as f64;
-    let left = shape.each / 100;
-    grove.fell(left).await;
-    let rest = (shape.directories * left + shape.directories) as u64;
-    harness::eventually("the tree has shrunk", LIMIT, async || {
-        let znodes = console.cluster().await.info.znodes;
-        // ZooKeeper's own znodes are there, too.
+async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, Box<dyn Error>> {
+    let size = seeded.size;
+    let empty_zookeeper = harness::zookeeper::PrivateZooKeeper::start(harness::zookeeper::options()).await?;
+    let empty = harness::Console::start(&empty_zookeeper.connect()).await;
+    empty.wait_until_live(SCAN_TIMEOUT).await;
+    let base = memory::wait_until_stable(&empty, SCAN_TIMEOUT / 10)
+        .await
+        .ok_or("the operating system does not report memory")?;
+    let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await.console;
+    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT / 10)
+        .await
+        .ok_or("the operating system does not report memory")?;
+    let each = full as f64 / size.leaf_count() as f64;
+    let left = size.znodes_each / 100;
+    seeded.delete_all_but(left).await;
+    let rest = (size.directories * left + size.directories) as u64;
+    harness::eventually("the tree has become smaller", SCAN_TIMEOUT, async || {
+        let znodes = console.cluster_info().await.info.znodes;
+        // ZooKeeper's own znodes are included.
         if (rest..rest + 20).contains(&znodes) { Ok(()) } else { Err(znodes) }
     })
     .await;
-    let after = memory::settled(&console, LIMIT / 5).await.ok_or("the operating system tells no memory")?;
+    let after = memory::wait_until_stable(&console, SCAN_TIMEOUT / 5)
+        .await
+        .ok_or("the operating system does not report memory")?;
     let back = full.saturating_sub(after) as f64 / full.saturating_sub(base).max(1) as f64;
     Ok(vec![
-        Row {
-            what: format!("memory for {count} znodes with {BYTES} bytes, resident, data included"),
-            measured: format!("{each:.0} bytes a znode ({})", mebibytes(full)),
-            reference: format!("{} for an empty tree", mebibytes(base)),
-            ratio: None,
-            must: "at most 400".to_owned(),
-            met: each <= 400.0,
-        },
-        Row {
-            what: "memory when all but 1 of 100 of them are deleted".to_owned(),
-            measured: format!("{} ({:.0} % given back)", mebibytes(after), back * 100.0),
-            reference: format!("{} before", mebibytes(full)),
-            ratio: None,
-            must: "given back (at least 90 %)".to_owned(),
-            met: back >= 0.9,
-        },
+        Row::new(
+            format!("memory for {count} znodes with {BYTES_PER_ZNODE} bytes of data each"),
+            format!("{each:.0} bytes for each znode ({})", format_mebibytes(full)),
+            "at most 400",
+            each <= 400.0,
+        )
+        .with_reference(format!("{} for an empty tree", format_mebibytes(base)), None),
+        Row::new(
+            "memory after 99 % of them are deleted",
+            format!("{} ({:.0} % freed)", format_mebibytes(after), back * 100.0),
+            "at least 90 % freed",
+            back >= 0.9,
+        )
+        .with_reference(format!("{} before", format_mebibytes(full)), None),
     ])
 }
 
-/// A bare walk of the tree by this program in a process of its own.
-fn walk(grove: &Grove) -> Result<Duration, Box<dyn Error>> {
-    let output =
-        Command::new(std::env::current_exe()?).args([WALK, &grove.zookeeper.connect(), ROOT]).output()?;
-    let said = String::from_utf8(output.stdout)?;
-    let mut words = said.split_whitespace();
-    let took: f64 = words.next().ok_or("the walk says nothing")?.parse()?;
-    let znodes: usize = words.next().ok_or("the walk says too little")?.parse()?;
-    let planted = grove.shape.leaves() + grove.shape.directories + 1;
+/// Reads the tree without a console, in a process of its own.
+fn walk_in_own_process(seeded: &SeededZooKeeper) -> Result<Duration, Box<dyn Error>> {
+    let output = Command::new(std::env::current_exe()?)
+        .args([WALK_COMMAND, &seeded.zookeeper.connect(), ROOT])
+        .output()?;
+    let text = String::from_utf8(output.stdout)?;
+    let mut words = text.split_whitespace();
+    let took: f64 = words.next().ok_or("the process printed nothing")?.parse()?;
+    let znodes: usize = words.next().ok_or("the process printed only one number")?.parse()?;
+    let planted = seeded.size.leaf_count() + seeded.size.directories + 1;
     if znodes != planted {
-        return Err(format!("the walk found {znodes} of {planted} znodes").into());
+        return Err(format!("the process read {znodes} of {planted} znodes").into());
     }
     Ok(Duration::from_secs_f64(took))
 }

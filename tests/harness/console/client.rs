@@ -1,46 +1,40 @@
-//! A typed client of the console's HTTP API.
+//! The HTTP API.
 
 use std::time::Duration;
 
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue, ORIGIN};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use zooscope_protocol::action::Executed;
+use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
-    AuditPage, ClusterBody, Execute, HEADER, ItemBody, LockBody, Page, Problem, QueueBody,
+    AuditPage, CSRF_HEADER, ClusterBody, ExecuteRequest, LockBody, Page, Problem, QueueBody,
 };
 use zooscope_protocol::bulk::{BulkPlan, BulkProgress, BulkRequest};
-use zooscope_protocol::{Action, Child as Row, Node, Plan};
+use zooscope_protocol::{Action, Child, ClusterStatus, Item, Member, Node, Outcome, Plan};
 
 use super::{CLUSTER, Console};
+use crate::{TIMEOUT, eventually};
 
-/// Any answer of the console.
 #[derive(Debug, Clone)]
 pub struct Reply {
-    /// The HTTP status.
     pub status: u16,
-    /// The media type, without parameters.
+    /// Without parameters.
     pub media_type: String,
-    /// The headers.
     pub headers: HeaderMap,
-    /// The body.
     pub text: String,
 }
 
 impl Reply {
-    /// The body as JSON of this shape.
-    ///
-    /// # Panics
-    /// When it is another.
     pub fn json<T: DeserializeOwned>(&self) -> T {
         serde_json::from_str(&self.text)
             .unwrap_or_else(|error| panic!("{error} in the body of a {}: {}", self.status, self.text))
     }
 
-    /// The problem that it tells.
-    ///
-    /// # Panics
-    /// When it is not `application/problem+json` with the status of the answer itself.
+    pub fn result<T: DeserializeOwned>(&self) -> Result<T, Box<Problem>> {
+        if self.status == 200 { Ok(self.json()) } else { Err(Box::new(self.problem())) }
+    }
+
+    /// Checks that the body is a valid problem.
     pub fn problem(&self) -> Problem {
         assert_eq!(self.media_type, "application/problem+json", "{}: {}", self.status, self.text);
         let problem: Problem = self.json();
@@ -51,16 +45,12 @@ impl Reply {
 }
 
 impl Console {
-    /// A request under `/api/v1`, to be completed and sent with [`Console::send`].
+    /// Builds a request below `/api/v1`.
     pub fn request(&self, method: &str, path: &str) -> reqwest::RequestBuilder {
         let method = method.parse().expect("a method");
         self.http.request(method, self.url(&format!("/api/v1{path}")))
     }
 
-    /// Sends a request.
-    ///
-    /// # Panics
-    /// When there is no answer.
     pub async fn send(&self, request: reqwest::RequestBuilder) -> Reply {
         let response = request.send().await.unwrap_or_else(|error| panic!("{error:?}; log:\n{}", self.log()));
         let headers = response.headers().clone();
@@ -70,164 +60,195 @@ impl Console {
         Reply { status, media_type, headers, text: response.text().await.expect("a body") }
     }
 
-    /// GET under `/api/v1`.
     pub async fn get(&self, path: &str) -> Reply {
         self.send(self.request("GET", path)).await
     }
 
-    /// GET of something that is there.
-    ///
-    /// # Panics
-    /// When the answer is not 200 or of another shape.
-    pub async fn read<T: DeserializeOwned>(&self, path: &str) -> T {
+    /// Expects status 200.
+    pub async fn get_json<T: DeserializeOwned>(&self, path: &str) -> T {
         let reply = self.get(path).await;
         assert_eq!(reply.status, 200, "GET {path}: {}", reply.text);
         reply.json()
     }
 
-    /// POST under `/api/v1` as the site does it.
     pub async fn post(&self, path: &str, body: &impl Serialize) -> Reply {
         let request = self.request("POST", path).headers(self.site_headers()).json(body);
         self.send(request).await
     }
 
-    /// PUT under `/api/v1` as the site does it.
     pub async fn put(&self, path: &str, body: &impl Serialize) -> Reply {
         self.send(self.request("PUT", path).headers(self.site_headers()).json(body)).await
     }
 
-    /// DELETE under `/api/v1` as the site does it.
     pub async fn delete(&self, path: &str) -> Reply {
         self.send(self.request("DELETE", path).headers(self.site_headers())).await
     }
 
-    /// The headers that the site's own requests carry.
+    /// The headers that the site sends with requests that change something.
     pub fn site_headers(&self) -> HeaderMap {
         let origin = HeaderValue::from_str(&self.url("")).expect("an origin");
         let mut headers = HeaderMap::new();
-        headers.insert(HEADER, HeaderValue::from_static("1"));
+        headers.insert(CSRF_HEADER, HeaderValue::from_static("1"));
         headers.insert(ORIGIN, origin);
         headers
     }
 
-    /// The cluster of the test.
-    pub async fn cluster(&self) -> ClusterBody {
-        let clusters: Vec<ClusterBody> = self.read("/clusters").await;
+    pub async fn cluster_info(&self) -> ClusterBody {
+        let clusters: Vec<ClusterBody> = self.get_json("/clusters").await;
         clusters.into_iter().find(|cluster| cluster.info.name == CLUSTER).expect("the cluster of the test")
     }
 
-    /// Waits until the mirror is live.
-    ///
-    /// # Panics
-    /// When it is not within the limit.
-    pub async fn live(&self, limit: Duration) -> ClusterBody {
-        crate::eventually("the mirror is live", limit, async || {
-            let cluster = self.cluster().await;
-            if cluster.info.status == zooscope_protocol::Status::Live { Ok(cluster) } else { Err(cluster) }
+    pub async fn wait_until_live(&self, limit: Duration) -> ClusterBody {
+        eventually("the mirror is live", limit, async || {
+            let cluster = self.cluster_info().await;
+            if cluster.info.status == ClusterStatus::Live { Ok(cluster) } else { Err(cluster) }
         })
         .await
     }
 
-    /// All locks.
     pub async fn locks(&self) -> Vec<LockBody> {
-        self.read::<Page<LockBody>>(&format!("/clusters/{CLUSTER}/locks?limit=1000")).await.items
+        self.get_json::<Page<LockBody>>(&format!("/clusters/{CLUSTER}/locks?limit=1000")).await.items
     }
 
-    /// One lock with its members; `None` where none is recognised.
+    /// `None` if no lock is recognised there.
     pub async fn lock(&self, path: &str) -> Option<LockBody> {
-        self.found(&format!("/clusters/{CLUSTER}/locks/at?path={}", encode(path))).await
+        self.get_optional(&format!("/clusters/{CLUSTER}/locks/at?path={}", encode_query(path))).await
     }
 
-    /// One queue; `None` where none is recognised.
+    /// Waits until the lock is shown as held.
+    pub async fn wait_for_holder(&self, path: &str) -> Member {
+        eventually(&format!("{path} is shown as held"), TIMEOUT, async || {
+            let holders = self.lock(path).await.map(|lock| lock.lock.holders).unwrap_or_default();
+            holders.into_iter().next().ok_or("nobody holds it")
+        })
+        .await
+    }
+
+    /// `None` if no queue is recognised there.
     pub async fn queue(&self, path: &str) -> Option<QueueBody> {
-        self.found(&format!("/clusters/{CLUSTER}/queues/at?path={}", encode(path))).await
+        self.get_optional(&format!("/clusters/{CLUSTER}/queues/at?path={}", encode_query(path))).await
     }
 
-    /// The first thousand items of a queue, in the order that consumers take them.
-    pub async fn items(&self, path: &str) -> Vec<ItemBody> {
-        let path = format!("/clusters/{CLUSTER}/queues/items?limit=1000&path={}", encode(path));
-        self.read::<Page<ItemBody>>(&path).await.items
+    /// The first thousand, in the order in which consumers take them.
+    pub async fn items(&self, path: &str) -> Vec<Item> {
+        let path = format!("/clusters/{CLUSTER}/queues/items?limit=1000&path={}", encode_query(path));
+        self.get_json::<Page<Item>>(&path).await.items
     }
 
-    /// A znode; `None` where there is none.
+    pub async fn wait_for_items(&self, path: &str, count: usize) -> Vec<Item> {
+        eventually(&format!("{path} has {count} items"), TIMEOUT, async || match self.queue(path).await {
+            Some(queue) if queue.queue.depth as usize == count => {
+                let items = self.items(path).await;
+                if items.len() == count { Ok(items) } else { Err(items.len()) }
+            }
+            other => Err(other.map_or(0, |queue| queue.queue.depth as usize)),
+        })
+        .await
+    }
+
     pub async fn node(&self, path: &str) -> Option<Node> {
-        self.found(&format!("/clusters/{CLUSTER}/node?path={}", encode(path))).await
+        self.get_optional(&format!("/clusters/{CLUSTER}/node?path={}", encode_query(path))).await
     }
 
-    /// All children of a znode, page by page.
-    pub async fn children(&self, path: &str) -> Vec<Row> {
+    pub async fn wait_for_znode(&self, path: &str) -> Node {
+        eventually(&format!("{path} is mirrored"), TIMEOUT, async || self.node(path).await.ok_or(())).await
+    }
+
+    /// Waits until the mirror shows this data version.
+    pub async fn wait_for_version(&self, path: &str, version: i32) {
+        let (parent, name) = path.rsplit_once('/').expect("an absolute path");
+        let parent = if parent.is_empty() { "/" } else { parent };
+        let address = format!("/clusters/{CLUSTER}/children?limit=10000&path={}", encode_query(parent));
+        eventually(&format!("version {version} of {path} is mirrored"), TIMEOUT, async || {
+            let siblings: Option<Page<Child>> = self.get_optional(&address).await;
+            let found = siblings.into_iter().flat_map(|page| page.items).find(|child| child.name == name);
+            match found.map(|child| child.version) {
+                Some(found) if found == version => Ok(()),
+                other => Err(other),
+            }
+        })
+        .await;
+    }
+
+    pub async fn children(&self, path: &str) -> Vec<Child> {
         let mut rows = Vec::new();
         let mut after = String::new();
         loop {
-            let address = format!("/clusters/{CLUSTER}/children?limit=10000&path={}{after}", encode(path));
-            let page: Page<Row> = self.read(&address).await;
+            let address =
+                format!("/clusters/{CLUSTER}/children?limit=10000&path={}{after}", encode_query(path));
+            let page: Page<Child> = self.get_json(&address).await;
             rows.extend(page.items);
             match page.next {
-                Some(next) => after = format!("&after={}", encode(&next)),
+                Some(next) => after = format!("&after={}", encode_query(&next)),
                 None => return rows,
             }
         }
     }
 
-    /// The newest lines of the audit log.
     pub async fn audit(&self) -> AuditPage {
-        self.read("/audit?limit=1000").await
+        self.get_json("/audit?limit=1000").await
     }
 
-    /// Asks for the plan of an action.
-    ///
-    /// # Errors
-    /// The problem, when it is refused.
     pub async fn plan(&self, action: &Action) -> Result<Plan, Box<Problem>> {
-        let reply = self.post(&format!("/clusters/{CLUSTER}/plans"), action).await;
-        if reply.status == 200 { Ok(reply.json()) } else { Err(Box::new(reply.problem())) }
+        self.post(&format!("/clusters/{CLUSTER}/plans"), action).await.result()
     }
 
-    /// Executes a plan.
-    ///
-    /// # Errors
-    /// The problem, when it is refused.
-    pub async fn execute(&self, digest: &str, execute: &Execute) -> Result<Executed, Box<Problem>> {
-        let reply = self.post(&format!("/clusters/{CLUSTER}/plans/{digest}/execute"), execute).await;
-        if reply.status == 200 { Ok(reply.json()) } else { Err(Box::new(reply.problem())) }
+    pub async fn execute(
+        &self,
+        digest: &str,
+        execute: &ExecuteRequest,
+    ) -> Result<ExecutionResult, Box<Problem>> {
+        self.post(&format!("/clusters/{CLUSTER}/plans/{digest}/execute"), execute).await.result()
     }
 
-    /// Asks for the plan of a bulk.
-    ///
-    /// # Errors
-    /// The problem, when it is refused.
+    /// Confirms and executes a plan. `key` is the idempotency key.
+    pub async fn execute_plan(&self, plan: &Plan, key: &str) -> Result<ExecutionResult, Box<Problem>> {
+        self.execute(&plan.digest, &confirmation(&plan.confirm.expected, key)).await
+    }
+
+    /// Plans and executes an action, which must succeed.
+    pub async fn execute_action(&self, action: &Action) -> (Plan, ExecutionResult) {
+        let plan = self.plan(action).await.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
+        let executed = self.execute_plan(&plan, &plan.digest[..32]).await;
+        let executed = executed.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
+        assert_eq!(executed.outcome, Outcome::Done, "{action:?}: {:?}", executed.refusal);
+        (plan, executed)
+    }
+
     pub async fn plan_bulk(&self, request: &BulkRequest) -> Result<BulkPlan, Box<Problem>> {
-        let reply = self.post(&format!("/clusters/{CLUSTER}/bulk"), request).await;
-        if reply.status == 200 { Ok(reply.json()) } else { Err(Box::new(reply.problem())) }
+        self.post(&format!("/clusters/{CLUSTER}/bulk"), request).await.result()
     }
 
-    /// Begins a bulk.
-    ///
-    /// # Errors
-    /// The problem, when it is refused.
-    pub async fn begin_bulk(&self, digest: &str, execute: &Execute) -> Result<BulkProgress, Box<Problem>> {
-        let reply = self.post(&format!("/clusters/{CLUSTER}/bulk/{digest}/execute"), execute).await;
-        if reply.status == 200 { Ok(reply.json()) } else { Err(Box::new(reply.problem())) }
+    pub async fn start_bulk(
+        &self,
+        digest: &str,
+        execute: &ExecuteRequest,
+    ) -> Result<BulkProgress, Box<Problem>> {
+        self.post(&format!("/clusters/{CLUSTER}/bulk/{digest}/execute"), execute).await.result()
     }
 
-    /// How far a bulk is, with the first ten thousand of its results.
     pub async fn bulk(&self, digest: &str) -> BulkProgress {
-        self.read(&format!("/clusters/{CLUSTER}/bulk/{digest}?limit=10000")).await
+        self.get_json(&format!("/clusters/{CLUSTER}/bulk/{digest}?limit=10000")).await
     }
 
-    /// Waits until a bulk has ended.
-    ///
-    /// # Panics
-    /// When it has not within the limit.
-    pub async fn bulk_ended(&self, digest: &str, limit: Duration) -> BulkProgress {
-        crate::eventually("the bulk has ended", limit, async || {
-            let progress = self.bulk(digest).await;
-            if progress.is_over() { Ok(progress) } else { Err((progress.state, progress.left)) }
+    pub async fn wait_for_bulk(&self, digest: &str, limit: Duration) -> BulkProgress {
+        let without_results = format!("/clusters/{CLUSTER}/bulk/{digest}?limit=1");
+        eventually("the bulk has ended", limit, async || {
+            let progress: BulkProgress = self.get_json(&without_results).await;
+            if progress.is_finished() { Ok(()) } else { Err((progress.state, progress.left)) }
         })
-        .await
+        .await;
+        self.bulk(digest).await
     }
 
-    async fn found<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
+    /// Confirms and executes a bulk plan, and waits until it has ended.
+    pub async fn run_bulk(&self, plan: &BulkPlan, limit: Duration) -> BulkProgress {
+        let confirmed = confirmation(&plan.confirm.expected, &plan.digest[..32]);
+        self.start_bulk(&plan.digest, &confirmed).await.unwrap_or_else(|problem| panic!("{problem:?}"));
+        self.wait_for_bulk(&plan.digest, limit).await
+    }
+
+    async fn get_optional<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
         let reply = self.get(path).await;
         match reply.status {
             200 => Some(reply.json()),
@@ -237,18 +258,18 @@ impl Console {
     }
 }
 
-/// What an operator sends who confirms, with what was asked to be typed and a name for the attempt.
-pub fn confirmed(expected: &str, key: &str) -> Execute {
-    Execute {
-        reason: "a test wants it so".to_owned(),
+/// Confirms a plan. `key` is the idempotency key.
+pub fn confirmation(expected: &str, key: &str) -> ExecuteRequest {
+    ExecuteRequest {
+        reason: "requested by a test".to_owned(),
         idempotency_key: key.to_owned(),
         confirm: expected.to_owned(),
-        ..Execute::default()
+        ..ExecuteRequest::default()
     }
 }
 
-/// A value for a query string.
-pub fn encode(text: &str) -> String {
+/// Encodes a value for a query string.
+pub fn encode_query(text: &str) -> String {
     text.bytes().fold(String::new(), |mut encoded, byte| {
         if byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
             encoded.push(char::from(byte));

@@ -1,24 +1,41 @@
-//! The console's process: started, and waited for.
+//! Starts console processes.
 
 use std::fs::File;
-use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::mpsc;
 use std::time::Duration;
 
-use zooscope::demo::child::Child;
+use zooscope_demo::child::Child;
 
-/// How long the console may take until it listens. The demo starts a ZooKeeper and its clients before.
-const START_LIMIT: Duration = Duration::from_secs(120);
+use crate::requirements::is_root;
+use crate::wait::wait_for_output;
 
-/// Starts a console in a directory with a subcommand and its flags, and waits until it listens; the answer is its URL.
-pub(super) async fn spawn(arguments: &[String], listen: &str, directory: &Path) -> (Child, String) {
-    spawn_by(Command::new(binary()), arguments, listen, directory).await
+/// The demo starts a ZooKeeper and its clients first.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Copies the program into the folder, because other users may not be able to read its own.
+const SANDBOX_SCRIPT: &str = r#"
+folder=$1; program=$2; shift 2
+mount --bind "$folder" "$folder" && touch "$folder/zooscope" && mount --bind "$program" "$folder/zooscope" \
+  && mount -o remount,bind,ro / && cd "$folder" || exit 1
+exec setpriv --reuid=65534 --regid=65534 --clear-groups --inh-caps=-all --bounding-set=-all --no-new-privs \
+  "$folder/zooscope" "$@"
+"#;
+
+/// Runs the console as `nobody` on a read-only file system. Without root privileges it runs normally.
+pub(super) fn sandbox_command(folder: &Path) -> Command {
+    const NOBODY: u32 = 65_534;
+    if !is_root() {
+        return Command::new(binary());
+    }
+    std::os::unix::fs::chown(folder, Some(NOBODY), Some(NOBODY)).expect("root can change the owner");
+    let mut command = Command::new("unshare");
+    command.args(["--mount", "sh", "-c", SANDBOX_SCRIPT, "sh"]).arg(folder).arg(binary());
+    command
 }
 
-/// The same by a command that ends in the console's program.
-pub(super) async fn spawn_by(
+/// Returns the process and its URL.
+pub(super) async fn spawn(
     mut command: Command,
     arguments: &[String],
     listen: &str,
@@ -27,46 +44,48 @@ pub(super) async fn spawn_by(
     let log = File::options().create(true).append(true).open(directory.join("console.log"));
     command.args(arguments).args(["--listen", listen]);
     command.arg("--data-dir").arg(directory.join("data")).current_dir(directory);
-    // Where a test arms a point at which the console stops; see `failpoint.rs` of the server.
+    // Enables failpoints; see `failpoint.rs` of the server.
     command.env("ZOOSCOPE_FAILPOINTS", directory);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log.expect("a log file"));
     let mut child = Child::spawn_in(&mut command, directory).expect("the console starts");
-    let output = child.process().stdout.take().expect("a pipe");
-    let (sender, receiver) = mpsc::sync_channel(1);
-    // Reads to the end, so that the console never waits for a full pipe.
-    std::thread::spawn(move || {
-        for line in BufReader::new(output).lines().map_while(Result::ok) {
-            if let Some(address) = line.strip_prefix("listening on ") {
-                let _ = sender.try_send(address.trim().to_owned());
-            }
-        }
+    let address = wait_for_output(&mut child, START_TIMEOUT, |line| {
+        line.strip_prefix("listening on ").map(|address| address.trim().to_owned())
     });
-    let address = tokio::task::spawn_blocking(move || receiver.recv_timeout(START_LIMIT)).await;
-    let Ok(Ok(address)) = address else {
+    let Some(address) = address.await else {
         let log = std::fs::read_to_string(directory.join("console.log")).unwrap_or_default();
         panic!("the console does not listen; its log:\n{log}");
     };
     (child, address)
 }
 
-/// What the console, run to its end with these flags, says: the exit code and what it wrote, on standard output first.
-///
-/// # Panics
-/// When it is not built, or has not ended after [`START_LIMIT`].
-pub async fn run_to_end(arguments: &[&str]) -> (Option<i32>, String) {
+/// Runs the console until it exits. Returns the exit code and the output, standard output first.
+pub async fn run_command(arguments: &[&str]) -> (Option<i32>, String) {
+    run_command_with_env(arguments, &[]).await
+}
+
+/// Like [`run_command`], with environment variables.
+pub async fn run_command_with_env(arguments: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String) {
     let directory = tempfile::tempdir().expect("a directory");
     let output = tokio::process::Command::new(binary())
         .args(arguments)
+        .envs(variables.iter().copied())
         .current_dir(directory.path())
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let output = tokio::time::timeout(START_LIMIT, output).await.expect("it ends").expect("it starts");
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8_lossy(&said).into_owned())
+    let output = tokio::time::timeout(START_TIMEOUT, output).await.expect("it ends").expect("it starts");
+    let text = [output.stdout, output.stderr].concat();
+    (output.status.code(), String::from_utf8_lossy(&text).into_owned())
 }
 
-/// The console's binary: `ZOOSCOPE_BIN`, or the one that was built into the folder of the test's own.
+/// Runs `zooscope COMMAND --config FILE` with this configuration.
+pub async fn run_with_config(command: &str, config: &str) -> (Option<i32>, String) {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = crate::write_private_file(directory.path(), "zooscope.toml", config);
+    run_command(&[command, "--config", file.to_str().expect("a path in UTF-8")]).await
+}
+
+/// `ZOOSCOPE_BIN`, or the console built in the test's own target folder.
 pub(super) fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("ZOOSCOPE_BIN").filter(|path| !path.is_empty()) {
         return PathBuf::from(path);

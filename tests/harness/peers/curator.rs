@@ -1,4 +1,4 @@
-//! The Java of Curator's clients, compiled once for all tests.
+//! Compiles the Curator client.
 
 use std::ffi::OsString;
 use std::fs;
@@ -7,49 +7,51 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::presence::{Missing, file, program as find};
+use crate::requirements::{MissingRequirement, find_program as find, package_file};
 
-/// How to get what may be missing.
-pub(super) const CURE: &str = "Debian: `apt install libcurator-recipes-java libjackson2-databind-java \
+pub(super) const INSTALL_HINT: &str = "Debian: `apt install libcurator-recipes-java libjackson2-databind-java \
                                default-jdk-headless`; else ZOOSCOPE_PEERS_CLASSPATH";
 
-/// What runs it.
 pub(super) struct Program {
     pub(super) java: PathBuf,
-    /// The libraries and the classes.
+    /// Libraries and compiled classes.
     pub(super) class_path: OsString,
 }
 
-/// The Java that `JAVA_HOME` or `PATH` gives, and the class path with the classes compiled.
-pub(super) fn program() -> Result<Program, Missing> {
-    let (java, javac) = (tool("java", "ZOOSCOPE_PEERS_JAVA")?, tool("javac", "ZOOSCOPE_PEERS_JAVAC")?);
-    let libraries = libraries()?;
-    let classes = classes(&javac, &libraries)
-        .map_err(|error| Missing::new(format!("Curator's client ({error})"), CURE))?;
+pub(super) fn program() -> Result<Program, MissingRequirement> {
+    let (java, javac) =
+        (find_java_tool("java", "ZOOSCOPE_PEERS_JAVA")?, find_java_tool("javac", "ZOOSCOPE_PEERS_JAVAC")?);
+    let libraries = library_path()?;
+    let classes = compile_classes(&javac, &libraries)
+        .map_err(|error| MissingRequirement::new(format!("Curator's client ({error})"), INSTALL_HINT))?;
     let class_path = std::env::split_paths(&libraries).chain([classes]);
     let class_path = std::env::join_paths(class_path)
-        .map_err(|error| Missing::new(error.to_string(), "a path without a colon"))?;
+        .map_err(|error| MissingRequirement::new(error.to_string(), "use a path without a colon"))?;
     Ok(Program { java, class_path })
 }
 
-/// A command that runs one source file with Curator's libraries.
-pub(crate) fn source(name: &str) -> Result<Command, Missing> {
-    let mut command = Command::new(tool("java", "ZOOSCOPE_PEERS_JAVA")?);
-    command.arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=off").arg("-cp").arg(libraries()?).arg(file(name));
+/// Runs a single source file with Curator's libraries.
+pub(crate) fn java_command(name: &str) -> Result<Command, MissingRequirement> {
+    let mut command = Command::new(find_java_tool("java", "ZOOSCOPE_PEERS_JAVA")?);
+    command
+        .arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=off")
+        .arg("-cp")
+        .arg(library_path()?)
+        .arg(package_file(name));
     Ok(command)
 }
 
-fn tool(name: &str, variable: &str) -> Result<PathBuf, Missing> {
+fn find_java_tool(name: &str, variable: &str) -> Result<PathBuf, MissingRequirement> {
     match std::env::var_os("JAVA_HOME").map(|home| Path::new(&home).join("bin").join(name)) {
         Some(tool) if tool.is_file() => Ok(tool),
-        _ => find(variable, &[name], CURE),
+        _ => find(variable, &[name], INSTALL_HINT),
     }
 }
 
-/// The directory of the compiled classes, beside the test's own binary. It is named after what the sources say, so that one
-/// is never run that another version left; and moved into its place when it is whole, because tests run at the same time.
-fn classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
-    let mut sources = fs::read_dir(file("peers/curator"))?
+/// Returns the directory of the compiled classes. Its name contains a hash of the sources, and it is moved into place
+/// when complete, because several tests may compile at the same time.
+fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
+    let mut sources = fs::read_dir(package_file("peers/curator"))?
         .map(|entry| entry.map(|entry| entry.path()))
         .collect::<io::Result<Vec<_>>>()?;
     sources.retain(|path| path.extension().is_some_and(|extension| extension == "java"));
@@ -76,14 +78,14 @@ fn classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
     if !output.status.success() {
         return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned()));
     }
-    // Where another test was quicker its classes are as good, and these are removed.
+    // Another test may have been faster.
     match fs::rename(building.path(), &place) {
         Err(error) if !place.is_dir() => Err(error),
         _ => Ok(place),
     }
 }
 
-fn libraries() -> Result<OsString, Missing> {
+fn library_path() -> Result<OsString, MissingRequirement> {
     if let Some(path) = std::env::var_os("ZOOSCOPE_PEERS_CLASSPATH").filter(|path| !path.is_empty()) {
         return Ok(path);
     }
@@ -101,7 +103,8 @@ fn libraries() -> Result<OsString, Missing> {
     ];
     let jars = jars.map(|jar| PathBuf::from(format!("/usr/share/java/{jar}.jar")));
     if let Some(absent) = jars.iter().find(|jar| !jar.is_file()) {
-        return Err(Missing::new(absent.display().to_string(), CURE));
+        return Err(MissingRequirement::new(absent.display().to_string(), INSTALL_HINT));
     }
-    std::env::join_paths(jars).map_err(|error| Missing::new(error.to_string(), "a path without a colon"))
+    std::env::join_paths(jars)
+        .map_err(|error| MissingRequirement::new(error.to_string(), "use a path without a colon"))
 }

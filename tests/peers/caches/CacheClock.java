@@ -5,7 +5,7 @@ import org.apache.curator.framework.recipes.cache.CuratorCache;
 import org.apache.curator.framework.recipes.cache.CuratorCacheListener;
 import org.apache.curator.retry.RetryOneTime;
 
-/** How long a CuratorCache takes until it says that it is initialised: CacheClock CONNECT ROOT writes that and its znodes. */
+/** Prints how many milliseconds a CuratorCache needs to load a tree, and the number of znodes. Arguments: CONNECT ROOT. */
 public final class CacheClock {
     private CacheClock() {}
 

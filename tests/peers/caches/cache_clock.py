@@ -1,4 +1,7 @@
-"""How long kazoo's TreeCache takes until it is initialised: cache_clock.py CONNECT ROOT writes milliseconds and the count of znodes."""
+"""Prints how many milliseconds kazoo's TreeCache needs to load a tree, and the number of znodes.
+
+Arguments: CONNECT ROOT
+"""
 
 import sys
 import threading
@@ -9,7 +12,6 @@ from kazoo.recipe.cache import TreeCache, TreeEvent
 
 
 def size(cache, path):
-    """The count of the znodes at and below a path."""
     children = cache.get_children(path, default=())
     return 1 + sum(size(cache, f"{path}/{child}") for child in children)
 
@@ -30,7 +32,7 @@ def main(connect, root):
     initialised.wait()
     took = (time.monotonic() - start) * 1000
     print(took, size(cache, root), flush=True)
-    # Closing a cache of so many znodes takes as long again, and the session ends with the process.
+    # Don't close the cache: that takes as long as loading it.
 
 
 main(*sys.argv[1:])

@@ -13,12 +13,12 @@ import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.retry.RetryOneTime;
 
-/** Curator's recipes, driven line by line. harness/peers.rs says what the commands are. */
+/** Executes commands with Curator. They are documented in harness/peers.rs. */
 public final class CuratorPeer {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final Map<String, CuratorFramework> CLIENTS = new ConcurrentHashMap<>();
     private static final Map<String, Recipe> RECIPES = new ConcurrentHashMap<>();
-    private static final Map<String, Work> QUEUES = new ConcurrentHashMap<>();
+    private static final Map<String, QueueClient> QUEUES = new ConcurrentHashMap<>();
     private static String connect;
 
     public static void main(String[] arguments) throws Exception {
@@ -27,7 +27,7 @@ public final class CuratorPeer {
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             JsonNode command = JSON.readTree(line);
-            // Each command has a thread of its own: a `take` that waits must not keep a `report` waiting.
+            // Use a thread for each command, because some of them wait.
             commands.submit(() -> answer(command));
         }
         CLIENTS.values().forEach(CuratorFramework::close);
@@ -37,7 +37,7 @@ public final class CuratorPeer {
     private static void answer(JsonNode command) {
         ObjectNode reply = JSON.createObjectNode();
         try {
-            obey(command, reply);
+            execute(command, reply);
         } catch (Throwable thrown) {
             Throwable cause = thrown.getCause() != null ? thrown.getCause() : thrown;
             reply.put("error", cause.toString());
@@ -49,9 +49,9 @@ public final class CuratorPeer {
         }
     }
 
-    private static void obey(JsonNode command, ObjectNode reply) throws Exception {
-        String deed = command.get("do").asText();
-        switch (deed) {
+    private static void execute(JsonNode command, ObjectNode reply) throws Exception {
+        String name = command.get("do").asText();
+        switch (name) {
             case "hello" -> { }
             case "client" -> {
                 CuratorFrameworkFactory.Builder builder = CuratorFrameworkFactory.builder()
@@ -59,7 +59,7 @@ public final class CuratorPeer {
                         .sessionTimeoutMs(command.path("timeout_ms").asInt(4000))
                         .connectionTimeoutMs(15000)
                         .retryPolicy(new RetryOneTime(200));
-                // What a znode carries that is created without data; Curator's own default is the client's address.
+                // The data of znodes that are created without data. Curator's default is the client's address.
                 if (command.hasNonNull("default_data")) {
                     builder.defaultData(command.get("default_data").asText().getBytes(StandardCharsets.UTF_8));
                 }
@@ -77,7 +77,7 @@ public final class CuratorPeer {
                 QUEUES.values().removeIf(queue -> queue.curator == curator);
                 curator.close();
             }
-            case "make" -> make(command);
+            case "create" -> create(command);
             case "settle" -> Recipe.settled = true;
             case "report" -> {
                 ObjectNode objects = reply.putObject("objects");
@@ -89,27 +89,27 @@ public final class CuratorPeer {
             case "take" ->
                 reply.put("data", queue(command).take.accept(command.path("timeout").asInt(5)));
             case "finish" -> {
-                queue(command).verdicts.put("finish");
+                queue(command).results.put("finish");
                 reply.put("finished", true);
             }
-            case "give_back" -> queue(command).verdicts.put("fail");
+            case "give_back" -> queue(command).results.put("fail");
             case "shards" -> queue(command).shards.get().forEach(reply.putArray("shards")::add);
-            default -> recipe(command).obey(deed, command, reply);
+            default -> recipe(command).execute(name, command, reply);
         }
     }
 
-    private static void make(JsonNode command) throws Exception {
+    private static void create(JsonNode command) throws Exception {
         String client = command.get("client").asText();
         String kind = command.get("kind").asText();
         String object = command.get("object").asText();
         CuratorFramework curator = CLIENTS.get(client);
         if (kind.contains("Queue")) {
-            QUEUES.put(object, new Work(curator, kind, command));
+            QUEUES.put(object, new QueueClient(curator, kind, command));
             return;
         }
         Recipe recipe = new Recipe(curator, client, command);
-        if (!Locks.build(recipe, command) && !Elections.build(recipe) && !Gatherings.build(recipe, command)) {
-            throw new IllegalArgumentException("no such kind: " + kind);
+        if (!Locks.build(recipe, command) && !Elections.build(recipe) && !OtherRecipes.build(recipe, command)) {
+            throw new IllegalArgumentException("unknown kind: " + kind);
         }
         RECIPES.put(object, recipe);
     }
@@ -118,7 +118,7 @@ public final class CuratorPeer {
         return RECIPES.get(command.get("object").asText());
     }
 
-    private static Work queue(JsonNode command) {
+    private static QueueClient queue(JsonNode command) {
         return QUEUES.get(command.get("object").asText());
     }
 }

@@ -9,7 +9,7 @@ import org.apache.curator.framework.recipes.leader.LeaderSelector;
 import org.apache.curator.framework.recipes.leader.LeaderSelectorListenerAdapter;
 import org.apache.curator.framework.recipes.leader.Participant;
 
-/** Curator's elections. A latch and a selector are used once, so each turn makes a new one. */
+/** Curator's elections. Latches and selectors cannot be reused, so `acquire` creates a new one. */
 final class Elections {
     private Elections() {}
 
@@ -32,8 +32,8 @@ final class Elections {
             latch[0].await();
         };
         recipe.release = () -> latch[0].close();
-        recipe.says = () -> latch[0] != null && latch[0].hasLeadership();
-        recipe.tell = reply -> tell(reply, latch[0].getLeader(), latch[0].getParticipants());
+        recipe.holds = () -> latch[0] != null && latch[0].hasLeadership();
+        recipe.describe = reply -> tell(reply, latch[0].getLeader(), latch[0].getParticipants());
     }
 
     private static void selector(Recipe recipe) {
@@ -61,14 +61,14 @@ final class Elections {
         recipe.release = () -> {
             turn[0].done.countDown();
             turn[0].ended.await(10, TimeUnit.SECONDS);
-            // The selector's own thread gives the leadership back a moment after its listener has returned.
-            for (int look = 0; selector[0].hasLeadership() && look < 1_000; look++) {
+            // The selector's thread releases the leadership a moment after the listener has returned.
+            for (int attempt = 0; selector[0].hasLeadership() && attempt < 1_000; attempt++) {
                 Thread.sleep(10);
             }
             selector[0].close();
         };
-        recipe.says = () -> selector[0] != null && selector[0].hasLeadership();
-        recipe.tell = reply -> tell(reply, selector[0].getLeader(), selector[0].getParticipants());
+        recipe.holds = () -> selector[0] != null && selector[0].hasLeadership();
+        recipe.describe = reply -> tell(reply, selector[0].getLeader(), selector[0].getParticipants());
     }
 
     private static void tell(ObjectNode reply, Participant leader, Collection<Participant> participants) {

@@ -42,41 +42,41 @@ final class Locks {
     private static void lock(Recipe recipe, InterProcessLock lock) {
         recipe.acquire = lock::acquire;
         recipe.release = lock::release;
-        recipe.says = lock::isAcquiredInThisProcess;
+        recipe.holds = lock::isAcquiredInThisProcess;
     }
 
-    /** A mutex; one that is revocable may let go by itself when it is asked to. */
+    /** With the option `lets_go`, a revocable mutex releases itself when asked. */
     private static void mutex(Recipe recipe, JsonNode options) {
         boolean revocable = options.path("revocable").asBoolean(false);
-        boolean letsGo = options.path("lets_go").asBoolean(false);
+        boolean releasesWhenAsked = options.path("lets_go").asBoolean(false);
         InterProcessMutex mutex = new InterProcessMutex(recipe.curator, recipe.path);
         AtomicInteger revocations = new AtomicInteger();
         if (revocable) {
             mutex.makeRevocable(asked -> {
                 revocations.incrementAndGet();
-                if (letsGo) {
+                if (releasesWhenAsked) {
                     recipe.begin("leaving", "idle", recipe.release);
                 }
             });
         }
         lock(recipe, mutex);
-        recipe.tell = reply -> {
+        recipe.describe = reply -> {
             mutex.getParticipantNodes().forEach(reply.putArray("participants")::add);
             reply.put("revocations", revocations.get());
         };
-        recipe.deeds.put("revoke", command ->
+        recipe.commands.put("revoke", command ->
                 Revoker.attemptRevoke(recipe.curator, command.get("path").asText()));
     }
 
-    /** A writer, which may read before it lets go of the lock. */
+    /** A writer, which can also acquire the read lock before it releases the write lock. */
     private static void writeLock(Recipe recipe) {
         InterProcessReadWriteLock both = new InterProcessReadWriteLock(recipe.curator, recipe.path, recipe.data);
         InterProcessMutex read = both.readLock();
         InterProcessMutex write = both.writeLock();
         recipe.acquire = write::acquire;
         recipe.release = () -> (write.isAcquiredInThisProcess() ? write : read).release();
-        recipe.says = () -> write.isAcquiredInThisProcess() || read.isAcquiredInThisProcess();
-        recipe.deeds.put("downgrade", command -> recipe.owning(read::acquire));
+        recipe.holds = () -> write.isAcquiredInThisProcess() || read.isAcquiredInThisProcess();
+        recipe.commands.put("downgrade", command -> recipe.owning(read::acquire));
     }
 
     private static void semaphore(Recipe recipe, JsonNode command) throws Exception {
@@ -85,7 +85,7 @@ final class Locks {
         if (command.hasNonNull("count_path")) {
             SharedCount count = new SharedCount(recipe.curator, command.get("count_path").asText(), leases);
             count.start();
-            recipe.deeds.put("resize", resize -> count.setCount(resize.get("leases").asInt()));
+            recipe.commands.put("resize", resize -> count.setCount(resize.get("leases").asInt()));
             semaphore = new InterProcessSemaphoreV2(recipe.curator, recipe.path, count);
         } else {
             semaphore = new InterProcessSemaphoreV2(recipe.curator, recipe.path, leases);
@@ -97,7 +97,7 @@ final class Locks {
             semaphore.returnLease(lease[0]);
             lease[0] = null;
         };
-        recipe.says = () -> lease[0] != null;
-        recipe.tell = reply -> semaphore.getParticipantNodes().forEach(reply.putArray("participants")::add);
+        recipe.holds = () -> lease[0] != null;
+        recipe.describe = reply -> semaphore.getParticipantNodes().forEach(reply.putArray("participants")::add);
     }
 }

@@ -10,24 +10,24 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import org.apache.curator.framework.CuratorFramework;
 
-/** One object of a client with its thread: Curator's locks belong to the thread that acquired them. */
+/** An object with its own thread, because Curator's locks belong to the thread that acquired them. */
 final class Recipe {
-    /** Whether everybody shall stay as they are. */
+    /** When set, objects that take turns keep their current state. */
     static volatile boolean settled;
 
     interface Action {
         void run() throws Exception;
     }
 
-    interface Says {
+    interface Holds {
         Boolean get();
     }
 
-    interface Tell {
-        void tell(ObjectNode reply) throws Exception;
+    interface Describe {
+        void describe(ObjectNode reply) throws Exception;
     }
 
-    interface Deed {
+    interface Command {
         void run(JsonNode command) throws Exception;
     }
 
@@ -35,26 +35,26 @@ final class Recipe {
     final String client;
     final String kind;
     final String path;
-    /** What its znode carries, where the recipe lets an application choose. */
+    /** The data of its znode, if the recipe supports that. */
     final byte[] data;
     final ExecutorService thread = Executors.newSingleThreadExecutor(Recipe::daemon);
     volatile String state = "idle";
     volatile String error;
 
-    /** Whether a report tells of it. */
+    /** Whether it is listed in reports. */
     boolean reported = true;
-    /** The paths of the locks that it acquires together. */
+    /** Several for a multi-lock. */
     List<String> paths;
-    /** What the state is once `acquire` has returned. */
+    /** The state after `acquire`. */
     String acquired = "holding";
     Action acquire;
     Action release;
-    /** Whether `release` waits for others, so that the command must not. */
+    /** Whether `release` waits for others. The command returns immediately then. */
     boolean leaves;
-    /** Whether it holds, as the library answers; null where it is not asked so. */
-    Says says = () -> null;
-    Tell tell = reply -> { };
-    final Map<String, Deed> deeds = new HashMap<>();
+    /** Whether the library reports that it holds; null if it cannot tell. */
+    Holds holds = () -> null;
+    Describe describe = reply -> { };
+    final Map<String, Command> commands = new HashMap<>();
 
     Recipe(CuratorFramework curator, String client, JsonNode command) {
         this.curator = curator;
@@ -69,8 +69,8 @@ final class Recipe {
         return new String(data, StandardCharsets.UTF_8);
     }
 
-    void obey(String deed, JsonNode command, ObjectNode reply) throws Exception {
-        switch (deed) {
+    void execute(String name, JsonNode command, ObjectNode reply) throws Exception {
+        switch (name) {
             case "acquire" -> begin("waiting", acquired, acquire);
             case "release" -> {
                 release();
@@ -80,11 +80,11 @@ final class Recipe {
                 settled = false;
                 turns(command.get("hold_ms").asLong(), command.get("rest_ms").asLong());
             }
-            case "tell" -> tell.tell(reply);
+            case "describe" -> describe.describe(reply);
             default -> {
-                Deed found = deeds.get(deed);
+                Command found = commands.get(name);
                 if (found == null) {
-                    throw new IllegalArgumentException("no such command: " + deed);
+                    throw new IllegalArgumentException("unknown command: " + name);
                 }
                 found.run(command);
             }
@@ -92,7 +92,7 @@ final class Recipe {
     }
 
     void begin(String during, String after, Action action) {
-        // Said before the thread starts, so that a report right after the command does not find the old state.
+        // Set the state before the thread starts, so that a following report does not return the old one.
         state = during;
         thread.submit(() -> guard(() -> {
             action.run();
@@ -107,12 +107,12 @@ final class Recipe {
         }
         owning(() -> {
             release.run();
-            // A lock that was acquired twice is held until it is released twice.
-            state = Boolean.TRUE.equals(says.get()) ? "holding" : "idle";
+            // A lock that was acquired twice must be released twice.
+            state = Boolean.TRUE.equals(holds.get()) ? "holding" : "idle";
         });
     }
 
-    /** Does something in the thread that owns the locks. */
+    /** Runs an action in the thread that owns the locks. */
     void owning(Action action) throws Exception {
         thread.submit(() -> {
             action.run();
@@ -127,7 +127,7 @@ final class Recipe {
                 acquire.run();
                 state = "holding";
                 pause(hold);
-                // Told to settle while it holds: it keeps holding.
+                // Keep holding if it must settle now.
                 if (settled) {
                     return;
                 }
@@ -147,7 +147,7 @@ final class Recipe {
         }
     }
 
-    /** Tells what it says of itself, of several locks each by itself. */
+    /** Adds one entry for each path. */
     void report(String name, ObjectNode objects) throws Exception {
         if (!reported) {
             return;
@@ -156,11 +156,11 @@ final class Recipe {
             ObjectNode node = objects.putObject(paths.size() == 1 ? name : name + "@" + one);
             node.put("client", client).put("session", session(curator));
             node.put("kind", kind).put("path", one).put("state", state).put("error", error);
-            Boolean answer = says.get();
+            Boolean answer = holds.get();
             if (answer == null) {
-                node.putNull("says");
+                node.putNull("holds");
             } else {
-                node.put("says", answer);
+                node.put("holds", answer);
             }
         }
     }

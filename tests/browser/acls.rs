@@ -1,0 +1,71 @@
+//! The form that replaces an ACL.
+
+use harness::browser::Browser;
+use harness::zookeeper;
+
+use crate::FIXTURE;
+use crate::appearance::check_appearance;
+use crate::helpers::{confirm_plan, open_screen, tab_to, wait_for_focus};
+
+const EDIT: &str = "[data-testid=acl-edit]";
+const NEW_ENTRY: &str = ".acl-entry:nth-child(2)";
+const ENTER: &str = "\u{e007}";
+
+#[tokio::test]
+async fn acl_is_replaced_by_keyboard() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/access/config", b"data").await;
+    open_screen(&browser, &fixture.console, "tree?path=/access/config").await;
+    browser.wait_until_enabled(EDIT, true).await;
+    tab_to(&browser, EDIT).await;
+    browser.type_keys(ENTER).await;
+    tab_to(&browser, "[data-testid=acl-add]").await;
+    browser.type_keys(ENTER).await;
+    wait_for_focus(&browser, &format!("{NEW_ENTRY} select")).await;
+    browser.type_keys("\u{e004}ana\u{e004}sesame").await;
+    check_appearance(&browser, "acl").await;
+    wait_for_focus(&browser, &format!("{NEW_ENTRY} [data-testid=acl-password]")).await;
+    browser.type_keys(ENTER).await;
+    wait_for_focus(&browser, "[data-testid=plan-reason]").await;
+    confirm_plan(&browser, "ana reads the configuration", "config").await;
+    wait_for_focus(&browser, "[data-testid=plan-close]").await;
+    browser.type_keys(ENTER).await;
+    tab_to(&browser, EDIT).await;
+    let panel = "[data-testid=node-panel]";
+    browser.wait_for_text(panel, "the new entry", |text| text.contains("User ana")).await;
+    let acl = client.get_acl("/access/config").await.unwrap().0;
+    assert_eq!((acl.len(), acl[1].auth_id().scheme()), (2, "digest"));
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn acl_is_set_for_a_subtree() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    for path in ["/access-tree/a", "/access-tree/b"] {
+        zookeeper::put(&client, path, b"data").await;
+        fixture.console.wait_for_znode(path).await;
+    }
+    open_screen(&browser, &fixture.console, "tree?path=/access-tree").await;
+    browser.click("acl-edit").await;
+    browser.click("acl-add").await;
+    browser.fill("acl-text", "ana").await;
+    browser.fill("acl-password", "sesame").await;
+    browser.click("acl-tree").await;
+    check_appearance(&browser, "acl-tree").await;
+    browser.click("acl-review").await;
+    browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
+    browser.fill("bulk-reason", "ana reads everything").await;
+    browser.fill("bulk-confirm", "3").await;
+    browser.click("bulk-execute").await;
+    browser.wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done").await;
+    for path in ["/access-tree", "/access-tree/a", "/access-tree/b"] {
+        assert_eq!(client.get_acl(path).await.unwrap().0.len(), 2, "{path}");
+    }
+    browser.click("bulk-restore").await;
+    browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "1").await;
+    browser.close().await;
+}

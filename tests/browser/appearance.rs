@@ -1,0 +1,176 @@
+//! Checks every screen in two widths and two colour schemes, and saves screenshots.
+
+use harness::browser::{Browser, ColorScheme, SCREEN_WIDTHS};
+use harness::{Fixture, Peer, zookeeper};
+use serde_json::{Value, json};
+
+use crate::helpers::{open_screen, plan_text, row_selector};
+
+/// Visible controls without a label.
+const UNLABELLED: &str = "
+    const seen = element => element.checkVisibility() && element.getClientRects().length > 0;
+    const words = element => {
+        if (element.matches('[aria-hidden=true]')) return '';
+        const own = element.getAttribute('aria-label') ?? element.getAttribute('title') ?? '';
+        const inside = [...element.childNodes].map(node =>
+            node.nodeType === 3 ? node.data : node.nodeType === 1 ? words(node) : '');
+        return (own + inside.join('')).trim();
+    };
+    const name = element => words(element) || [...(element.labels ?? [])].map(words).join('');
+    return [...document.querySelectorAll('button, a[href], input, select, textarea, [role=treeitem], dialog, nav')]
+        .filter(element => seen(element) && name(element) === '')
+        .map(element => element.outerHTML.slice(0, 200));";
+
+/// Elements that cut off text without an ellipsis or a scroll bar.
+const CLIPPED: &str = "
+    return [...document.querySelectorAll('main *, dialog *, .bar *, .rail *')].filter(element => {
+        const style = getComputedStyle(element);
+        return element.checkVisibility() && element.childElementCount === 0 && element.clientWidth > 1
+            && element.scrollWidth > element.clientWidth + 1 && style.overflowX === 'hidden'
+            && style.textOverflow !== 'ellipsis';
+    }).map(element => element.outerHTML.slice(0, 200));";
+
+#[tokio::test]
+async fn every_screen_fits_and_is_accessible() {
+    // Not shared with other tests, so that the screenshots are always the same.
+    let Some(fixture) = Fixture::start().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    for (screen, name) in [
+        ("overview", "empty-overview"),
+        ("locks", "empty-locks"),
+        ("queues", "empty-queues"),
+        ("tree", "empty-tree"),
+        ("waits", "empty-waits"),
+        ("sessions", "empty-sessions"),
+        ("findings", "empty-findings"),
+        ("recipes", "recipes"),
+        ("approvals", "empty-approvals"),
+    ] {
+        open_screen(&browser, &fixture.console, screen).await;
+        browser.wait_until_gone("main .bone").await;
+        check_appearance(&browser, name).await;
+    }
+
+    let (item, session) = create_sample_data(&connect, &kazoo).await;
+    let at = harness::console::encode_query;
+    let node = "/config/services/mail/limits";
+    for (screen, name, shows) in [
+        ("overview".to_owned(), "overview", "1 deadlock"),
+        ("locks".to_owned(), "locks", "billing"),
+        ("locks?q=nothing".to_owned(), "locks-nothing-found", "No results"),
+        (format!("lock?path={}", at("/app/locks/billing")), "lock", "worker-1"),
+        (format!("lock?path={}", at("/app/locks/none")), "lock-none", "No lock at this path"),
+        ("queues".to_owned(), "queues", "thumbs"),
+        (format!("queue?path={}", at("/jobs/mail")), "queue", "receipt"),
+        (format!("queue?path={}&item={item}", at("/jobs/mail")), "item", "Viewing an item"),
+        ("tree".to_owned(), "tree", "config"),
+        (format!("tree?path={}", at(node)), "node", "per_minute"),
+        ("events".to_owned(), "events", "created"),
+        ("waits".to_owned(), "waits", "All waits"),
+        (format!("waits?session={session}"), "waits-session", "Held locks"),
+        ("sessions".to_owned(), "sessions", "worker-6"),
+        ("sessions?q=nothing".to_owned(), "sessions-nothing-found", "No results"),
+        (format!("session?id={session}"), "session", "Ephemeral znodes"),
+        ("session?id=0x1".to_owned(), "session-none", "Session not found"),
+        ("findings".to_owned(), "findings", "deadlock"),
+        ("findings?code=herd".to_owned(), "findings-none", "no more findings"),
+    ] {
+        open_screen(&browser, &fixture.console, &screen).await;
+        browser.wait_for_text("main", shows, |text| text.contains(shows)).await;
+        check_appearance(&browser, name).await;
+    }
+
+    open_screen(&browser, &fixture.console, "locks").await;
+    browser.click("keys-button").await;
+    browser.wait_for_text("[data-testid=keys-sheet]", "the keys", |text| text.contains("Queues")).await;
+    check_appearance(&browser, "keys").await;
+    browser.click_selector("[data-testid=keys-sheet] button").await;
+    browser
+        .click_selector(&format!(
+            "{} [data-testid=release-button]",
+            row_selector("lock", "/app/locks/billing")
+        ))
+        .await;
+    plan_text(&browser).await;
+    check_appearance(&browser, "review").await;
+    browser.close().await;
+}
+
+/// Checks the current page in every width and colour scheme.
+pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
+    for width in SCREEN_WIDTHS {
+        browser.set_width(width).await;
+        // axe-core is slow, so each width is checked in one colour scheme.
+        let checked = if width == SCREEN_WIDTHS[0] { ColorScheme::Dark } else { ColorScheme::Light };
+        for (scheme, colours) in [(ColorScheme::Dark, "dark"), (ColorScheme::Light, "light")] {
+            browser.set_color_scheme(scheme).await;
+            browser.screenshot(&format!("{name}-{width}-{colours}")).await;
+            if scheme == checked {
+                let problems = browser.accessibility_problems().await;
+                assert!(problems.is_empty(), "{name} at {width}, {colours}: {problems:#?}");
+            }
+        }
+        assert_eq!(browser.horizontal_overflow().await, 0, "{name} scrolls sideways at {width}");
+        assert_eq!(
+            browser.script(UNLABELLED).await,
+            json!([]),
+            "{name} at {width}: controls without a label"
+        );
+        assert_eq!(
+            browser.script(CLIPPED).await,
+            Value::Array(Vec::new()),
+            "{name} at {width}: text is cut off"
+        );
+    }
+    browser.set_width(SCREEN_WIDTHS[0]).await;
+}
+
+/// Returns the name of an item and the session of a deadlocked worker.
+async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
+    let observer = zookeeper::client(connect).await;
+    let lock = |name: &str| format!("/app/locks/{name}");
+    let mut sessions = Vec::new();
+    for number in 1..=6 {
+        let worker = format!("worker-{number}");
+        sessions.push(kazoo.connect_client(&worker).await);
+        for name in ["billing", "index", "cache-of-thumbnails", "migrations"] {
+            let object = format!("{worker} {name}");
+            kazoo.create(&worker, &object, "Lock", &lock(name), json!({})).await;
+        }
+        kazoo
+            .create(&worker, &format!("{worker} pool"), "Semaphore", "/app/pool", json!({"leases": 2}))
+            .await;
+        kazoo.create(&worker, &format!("{worker} leader"), "Election", "/app/leader", json!({})).await;
+    }
+    let objects = |name: &str, workers: &[u32]| -> Vec<String> {
+        workers.iter().map(|worker| format!("worker-{worker} {name}")).collect()
+    };
+    for (name, path, workers) in [
+        ("billing", lock("billing"), vec![1, 2, 3, 4, 5, 6]),
+        ("index", lock("index"), vec![2, 1]),
+        ("migrations", lock("migrations"), vec![5]),
+        ("leader", "/app/leader".to_owned(), vec![4, 6]),
+    ] {
+        let objects = objects(name, &workers);
+        kazoo.queue_up(&observer, &path, &objects.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    }
+    for object in objects("pool", &[1, 2]) {
+        kazoo.hold(&object).await;
+    }
+    for (object, kind, path) in [("mail", "LockingQueue", "/jobs/mail"), ("thumbs", "Queue", "/jobs/thumbs")]
+    {
+        kazoo.create("worker-1", object, kind, path, json!({})).await;
+        for number in 1..=12 {
+            let data =
+                format!("{{\"id\": {number}, \"template\": \"receipt\", \"to\": \"ana@example.com\"}}");
+            kazoo.put(object, &data).await;
+        }
+    }
+    kazoo.take("mail").await;
+    zookeeper::put(&observer, "/config/services/mail/limits", b"{\"per_minute\": 600, \"burst\": 40}").await;
+    zookeeper::put(&observer, "/config/\u{90ae}\u{4ef6}", "\u{9650}\u{5236}".as_bytes()).await;
+    let mut items = zookeeper::wait_for_children(&observer, "/jobs/mail/entries", 12).await;
+    (items.swap_remove(3), sessions.swap_remove(0))
+}

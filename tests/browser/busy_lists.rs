@@ -1,0 +1,155 @@
+//! Lists that change all the time stay readable.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use harness::Fixture;
+use harness::browser::Browser;
+use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, create_sequential};
+use serde_json::Value;
+use zookeeper_client::Client;
+
+use crate::helpers::{open_screen, row_selector};
+
+/// More than fit on the screen.
+const LOCKS: usize = 60;
+const CHANGE_TIME: Duration = Duration::from_secs(5);
+const CHANGE_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_NEW_ROWS_PER_FRAME: u64 = 4;
+
+/// Records before each frame which rows are in the page.
+const RECORD_ROWS: &str = "
+    window.busy = { shown: null, most: 0, turned: [] };
+    const look = now => {
+        const rows = [...document.querySelectorAll('[data-testid=lock-row]')].map(row => row.dataset.path);
+        const before = window.busy.shown;
+        if (before && before.join() !== rows.join()) {
+            window.busy.turned.push(now);
+            window.busy.most = Math.max(window.busy.most, rows.filter(path => !before.includes(path)).length);
+        }
+        window.busy.shown = rows;
+        requestAnimationFrame(look);
+    };
+    requestAnimationFrame(look);";
+
+const READ_WAITERS: &str = "return [...document.querySelectorAll('[data-testid=lock-row] .c-waiters')].map(cell => Number(cell.textContent.replace(/\\D/g, '')))";
+
+fn lock_path(lock: usize) -> String {
+    format!("/busy/lock-{lock:02}")
+}
+
+/// Named like a contender of Curator.
+async fn create_contender(client: &Client, lock: usize, number: usize) -> String {
+    let prefix = format!("{}/_c_{number:08x}-0000-4000-8000-000000000000-lock-", lock_path(lock));
+    create_sequential(client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await
+}
+
+/// Records changes and highlights of the first queue's depth.
+const RECORD_HIGHLIGHTS: &str = "
+    const cell = document.querySelector('[data-testid=queue-row] .c-depth');
+    window.glowed = { turns: [], glows: 0 };
+    new MutationObserver(() => window.glowed.turns.push(performance.now()))
+        .observe(cell, { characterData: true, childList: true, subtree: true });
+    cell.addEventListener('animationstart', event => {
+        if (event.animationName.startsWith('highlight')) window.glowed.glows += 1;
+    });";
+
+/// A change is highlighted if nothing changed in the 550 ms before it.
+fn expected_highlights(turns: &[f64]) -> usize {
+    1 + turns.windows(2).filter(|pair| pair[1] - pair[0] > 550.0).count()
+}
+
+#[tokio::test]
+async fn only_change_after_pause_is_highlighted() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    let put = async || {
+        create_sequential(&client, &PERSISTENT_SEQUENTIAL, "/calm/queue/entry-100-", b"an item").await
+    };
+    zookeeper::put(&client, "/calm/queue", b"").await;
+    put().await;
+    open_screen(&browser, &fixture.console, "queues").await;
+    browser.find(&row_selector("queue", "/calm/queue")).await;
+    browser.script(RECORD_HIGHLIGHTS).await;
+    let seen = async |depth: &str| {
+        browser.wait_for_text("[data-testid=queue-row] .c-depth", depth, |text| text.trim() == depth).await;
+        tokio::time::sleep(Duration::from_millis(1_500)).await;
+        let seen = browser.script("return window.glowed").await;
+        let turns: Vec<f64> =
+            seen["turns"].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
+        (turns, seen["glows"].as_u64().expect("a number") as usize)
+    };
+    // A new row is not highlighted either.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    for _ in 0..20 {
+        put().await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let (turns, glows) = seen("21").await;
+    assert!(turns.len() >= 5 && glows < turns.len(), "{glows} highlights of {turns:?}");
+    assert!((1..=expected_highlights(&turns)).contains(&glows), "{glows} highlights of {turns:?}");
+    put().await;
+    let (_, again) = seen("22").await;
+    assert_eq!(again, glows + 1, "a change after a pause is highlighted");
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn busy_list_is_reordered_once_a_second() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    for lock in 0..LOCKS {
+        zookeeper::put(&client, &lock_path(lock), b"").await;
+        create_contender(&client, lock, lock).await;
+    }
+    open_screen(&browser, &fixture.console, "locks").await;
+    browser.find(&row_selector("lock", &lock_path(0))).await;
+    browser.script(RECORD_ROWS).await;
+
+    // Each time other locks have a waiter, so that other rows move to the top.
+    let started = Instant::now();
+    let mut waiting: Vec<String> = Vec::new();
+    for turn in 0.. {
+        let creations = (0..LOCKS)
+            .filter(|lock| (lock + turn) % 3 == 0)
+            .map(|lock| create_contender(&client, lock, LOCKS + turn));
+        let created = join_all(creations).await;
+        let go = waiting.iter().map(|waiter| client.delete(waiter, None));
+        assert!(join_all(go).await.iter().all(Result::is_ok), "waiters are deleted");
+        waiting = created;
+        if started.elapsed() > CHANGE_TIME {
+            break;
+        }
+        tokio::time::sleep(CHANGE_INTERVAL).await;
+    }
+    let took = started.elapsed();
+    browser
+        .wait_for("locks with waiters are first", async || {
+            let waiters = browser.script(READ_WAITERS).await;
+            let numbers: Vec<u64> =
+                waiters.as_array().into_iter().flatten().filter_map(Value::as_u64).collect();
+            let first = numbers.iter().take_while(|waiters| **waiters > 0).count();
+            if first == LOCKS / 3 && numbers[first..].iter().all(|waiters| *waiters == 0) {
+                Ok(())
+            } else {
+                Err(numbers)
+            }
+        })
+        .await;
+
+    let seen = browser.script("return window.busy").await;
+    let turned: Vec<f64> =
+        seen["turned"].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
+    let most = seen["most"].as_u64().expect("rows entered");
+    assert!((1..=MAX_NEW_ROWS_PER_FRAME).contains(&most), "{most} new rows in one frame");
+    // Count changes within half a second as one.
+    let turns = 1 + turned.windows(2).filter(|pair| pair[1] - pair[0] > 500.0).count();
+    // A late frame splits one reordering into two.
+    assert!(
+        (2..=2 * took.as_secs() as usize).contains(&turns),
+        "{turns} reorderings in {took:?}: {turned:?}"
+    );
+    browser.close().await;
+}

@@ -1,0 +1,207 @@
+//! Malicious web pages in the operator's browser cannot use the console.
+
+use harness::browser::{Browser, BrowserOptions};
+use harness::malicious_site::MaliciousSite;
+use harness::{Console, User, zookeeper};
+use serde_json::{Value, json};
+use zooscope_protocol::{Action, SessionId, Target, Zxid};
+
+use crate::FIXTURE;
+use crate::helpers::{short_pause, sign_in, start_with_users_and, wait_until_live};
+
+/// Tries to use the console at `base`, and returns the result of each attempt.
+const ATTACK_PAGE: &str = r#"<!doctype html><title>cats</title><body><script>
+async function attack(base, digest) {
+    const api = base + "/api/v1", said = {};
+    const act = { reason: "a forged release", idempotency_key: "forged", confirm: "CONFIRM" };
+    const freeze = { on: true, reason: "a forged freeze" };
+    const ask = async (name, url, options) => {
+        try {
+            const answer = await fetch(url, { credentials: "include", ...options });
+            said[name] = answer.type === "opaque" ? "opaque" : `${answer.status} ${await answer.text()}`;
+        } catch (error) { said[name] = "no answer"; }
+    };
+    await ask("read", api + "/session", {});
+    await ask("read blindly", api + "/session", { mode: "no-cors" });
+    for (const [what, url, body] of [
+        ["release", `${api}/clusters/test/plans/${digest}/execute`, act], ["freeze", api + "/freeze", freeze],
+        ["sign out", api + "/logout", {}], ["end sessions", api + "/sign-ins/end-others", {}],
+    ]) {
+        const text = JSON.stringify(body);
+        await ask(what + " simply", url, { method: "POST", mode: "no-cors", body: text });
+        await ask(what + " with headers", url, {
+            method: "POST", body: text, headers: { "content-type": "application/json", "x-zooscope": "1" },
+        });
+        navigator.sendBeacon(url, new Blob([text], { type: "text/plain" }));
+        const frame = document.createElement("iframe");
+        frame.name = what;
+        const form = document.createElement("form");
+        Object.assign(form, { method: "post", enctype: "text/plain", action: url, target: what });
+        const field = document.createElement("input");
+        field.name = text.slice(0, -1) + ',"x":"';
+        field.value = '"}';
+        form.append(field);
+        document.body.append(frame, form);
+        form.submit();
+    }
+    for (const protocol of ["zooscope.v1.json", "zooscope.v1"]) {
+        said["stream " + protocol] = await new Promise((done) => {
+            const stream = new WebSocket(api.replace("http", "ws") + "/clusters/test/stream", protocol);
+            stream.onopen = () => done("open");
+            stream.onerror = () => done("refused");
+        });
+    }
+    const script = document.createElement("script");
+    script.src = api + "/clusters";
+    said.script = await new Promise((done) => {
+        script.onload = () => done("loaded");
+        script.onerror = () => done("refused");
+        document.body.append(script);
+    });
+    const opened = window.open(base + "/c/test/locks");
+    await new Promise((done) => setTimeout(done, 1500));
+    try { said.window = opened ? String(opened.closed || opened.document.title) : "none"; }
+    catch (error) { said.window = "shut"; }
+    return said;
+}
+</script>"#;
+
+#[tokio::test]
+async fn dns_rebinding_is_refused() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let names = ["evil.test", "127.0.0.1.evil.test", "localhost.evil.test"];
+    let Some(browser) =
+        Browser::start_with(BrowserOptions { local_hostnames: &names, ..BrowserOptions::default() }).await
+    else {
+        return;
+    };
+    let port = fixture.console.address().rsplit_once(':').unwrap().1;
+    for name in names {
+        for path in ["/", "/c/test/locks", "/login", "/api/v1/clusters", "/healthz", "/metrics", "/nowhere"] {
+            browser.open(&format!("http://{name}:{port}{path}")).await;
+            let status =
+                browser.script("return performance.getEntriesByType('navigation')[0].responseStatus").await;
+            assert_eq!(status, json!(421), "{name}{path}");
+            let shown = browser.script("return document.documentElement.outerHTML").await;
+            let shown = shown.as_str().unwrap();
+            assert!(shown.contains("foreign_host") && !shown.contains(name), "nothing is served: {shown}");
+        }
+        // For the browser this is a same-origin request.
+        let asked = browser
+            .client()
+            .execute_async(
+                "const done = arguments[0];
+                 const post = {method: 'POST', headers: {'x-zooscope': '1', 'content-type': 'application/json'}, body: '{}'};
+                 const stream = new Promise(resolve => {
+                     const one = new WebSocket(`ws://${location.host}/api/v1/clusters/test/stream`, 'zooscope.v1.json');
+                     one.onopen = () => resolve('open'); one.onerror = () => resolve('refused');
+                 });
+                 Promise.all([fetch('/api/v1/clusters').then(a => a.status), fetch('/api/v1/freeze', post).then(a => a.status), stream])
+                     .then(done, error => done(String(error)));",
+                Vec::new(),
+            )
+            .await
+            .unwrap();
+        assert_eq!(asked, json!([421, 421, "refused"]), "{name}");
+    }
+    // The right name still works in this browser.
+    browser.clear_console_errors().await;
+    browser.open(&fixture.console.url("/c/test/locks")).await;
+    wait_until_live(&browser).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn malicious_page_cannot_use_operator_session() {
+    let Some(fixture) = start_with_users_and("allowed_hosts = ['console.example.test']\n", "").await else {
+        return;
+    };
+    let console = &fixture.console;
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let names = ["*.example.test", "evil.test"];
+    let Some(browser) =
+        Browser::start_with(BrowserOptions { local_hostnames: &names, record_network: true }).await
+    else {
+        return;
+    };
+    let observer = fixture.client().await;
+    kazoo.create_client("w", "Lock", "/app/locks/billing", json!({})).await;
+    kazoo.hold("w").await;
+    let holder = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await.remove(0);
+    let hostile = MaliciousSite::start(&ATTACK_PAGE.replace("CONFIRM", "billing")).await;
+
+    let port = console.address().rsplit_once(':').unwrap().1.to_owned();
+    // A subdomain gets the cookies of its siblings, and another port gets those of the same address.
+    for (host, pages) in [
+        ("console.example.test", vec!["a.example.test", "console.example.test", "evil.test"]),
+        ("127.0.0.1", vec!["127.0.0.1", "localhost", "evil.test"]),
+    ] {
+        let base = format!("http://{host}:{port}");
+        browser.open(&format!("{base}/login?back=/c/test/locks")).await;
+        sign_in(&browser, "ann").await;
+        for page in pages {
+            let what = format!("{page} against {host}");
+            let digest = plan_digest(console, &holder, &observer).await;
+            browser.network_events().await;
+            browser.open(&hostile.url(page)).await;
+            let attack = "const done = arguments[2]; attack(arguments[0], arguments[1]).then(done, error => done(String(error)));";
+            let given = vec![json!(base), json!(digest)];
+            let results = browser.client().execute_async(attack, given).await.unwrap();
+            short_pause().await;
+            assert!(results.is_object(), "{what}: {results}");
+            for (name, result) in results.as_object().unwrap() {
+                let result = result.as_str().unwrap();
+                assert!(
+                    ["no answer", "opaque", "refused", "shut", "none", "true"].contains(&result),
+                    "{what}: {name}: {result}"
+                );
+            }
+            assert_unharmed(&fixture.console, &browser, &base, &what).await;
+            let holders = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await;
+            assert_eq!(holders, std::slice::from_ref(&holder), "{what}");
+            assert!(count_posts(&browser, &base).await > 8, "{what}: the requests were sent");
+        }
+        browser.clear_console_errors().await;
+    }
+    let received = hostile.received_requests().join("\n");
+    assert!(received.contains("zooscope="), "the browser sends the cookie to other ports of the same host");
+    for host in ["console.example.test", "127.0.0.1"] {
+        let from_here = format!("referer\": \"http://{host}:{port}");
+        assert!(!received.to_lowercase().contains(&from_here), "{received}");
+    }
+    let audit = User::sign_in(console, "bob").await.get("/audit?limit=1000").await.text;
+    assert!(!audit.contains("forged"), "{audit}");
+    browser.close().await;
+}
+
+async fn plan_digest(console: &Console, holder: &str, observer: &zookeeper_client::Client) -> String {
+    let path = format!("/app/locks/billing/{holder}");
+    let stat = observer.check_stat(&path).await.unwrap().unwrap();
+    let target = Target {
+        path: path.parse().unwrap(),
+        czxid: Zxid(stat.czxid),
+        version: stat.version,
+        session: Some(SessionId(stat.ephemeral_owner)),
+    };
+    let eve = User::sign_in(console, "eve").await;
+    eve.plan(&Action::Release(target)).await.expect("a plan").plan.digest
+}
+
+async fn assert_unharmed(console: &Console, browser: &Browser, base: &str, what: &str) {
+    let known = User::sign_in(console, "bob").await.get_json::<Value>("/session").await;
+    assert_eq!(known["frozen"], Value::Null, "{what}");
+    // Don't wait for the stream: the browser delays it after the refused attempts.
+    browser.open(&format!("{base}/c/test/locks")).await;
+    browser.wait_for_text("[data-testid=person]", "the user", |text| text.contains("ann")).await;
+}
+
+/// Counts the POST requests to the console.
+async fn count_posts(browser: &Browser, base: &str) -> usize {
+    let events = browser.network_events().await;
+    let posts = events.iter().filter(|event| {
+        event["method"] == "Network.requestWillBeSent"
+            && event["params"]["request"]["url"].as_str().is_some_and(|url| url.starts_with(base))
+            && event["params"]["request"]["method"] == "POST"
+    });
+    posts.count()
+}

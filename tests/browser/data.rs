@@ -1,0 +1,117 @@
+//! The data of a znode in the tree page, and its export.
+
+use std::io::{Read as _, Write as _};
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use harness::Fixture;
+use harness::browser::Browser;
+use harness::zookeeper::{self, Options, options};
+
+use crate::helpers::{open_screen, wait_for_focus};
+
+const DATA: &str = "[data-testid=node-panel] pre.data";
+const LAYERS: &str = "[data-testid=layers]";
+const REST: &str = "[data-testid=data-rest]";
+
+fn gzip(data: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(data).unwrap();
+    encoder.finish().unwrap()
+}
+
+/// 10 MB that would expand to 10 GB.
+fn gzip_bomb() -> Vec<u8> {
+    const HEADER_BYTES: usize = 10;
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+    encoder.write_all(&vec![b'a'; 16_000_000]).unwrap();
+    // The blocks before a flush can be repeated.
+    encoder.flush().unwrap();
+    let (header, blocks) = encoder.get_ref().split_at(HEADER_BYTES);
+    [header, &blocks.repeat(10_000_000 / blocks.len())].concat()
+}
+
+#[tokio::test]
+async fn data_is_decoded_and_loaded_in_parts() {
+    // ZooKeeper's default limit is 1 MB.
+    let java = vec!["-Djute.maxbuffer=11000000".to_owned()];
+    let Some(fixture) = Fixture::start_with(Options { java, ..options() }, "").await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    let nested = "[".repeat(1_000_000) + &"]".repeat(1_000_000);
+    let long = "line\n".repeat(100_000) + "the end";
+    for (name, data) in [
+        ("gzip", gzip(b"{\"max_batch\":500}")),
+        ("nested", gzip(nested.as_bytes())),
+        ("bomb", gzip(&vec![b'a'; 20_000_000])),
+        ("large-bomb", gzip_bomb()),
+        ("long", long.clone().into_bytes()),
+        ("chinese", b"\xd6\xd0\xce\xc4".to_vec()),
+    ] {
+        zookeeper::put(&client, &format!("/data/{name}"), &data).await;
+    }
+    let console = &fixture.console;
+    console.wait_for_znode("/data/chinese").await;
+    let open = async |name: &str| open_screen(&browser, console, &format!("tree?path=/data/{name}")).await;
+
+    open("gzip").await;
+    browser.wait_for_text(DATA, "indented JSON", |text| text.contains("  \"max_batch\": 500")).await;
+    assert_eq!(browser.text(LAYERS).await, "gzip → JSON");
+    open("nested").await;
+    browser.wait_for_text(LAYERS, "a million levels", |text| text == "gzip → JSON").await;
+    browser.wait_for_text(REST, "that there is more", |text| text.contains("Only the beginning")).await;
+    open("bomb").await;
+    browser.wait_for_text(REST, "the limit", |text| text.contains("At most 8 MiB")).await;
+    open("large-bomb").await;
+    browser.wait_for_text(LAYERS, "the text", |text| text == "gzip → text").await;
+
+    open("long").await;
+    browser.wait_for_text(REST, "that there is more", |text| text.contains("Only the beginning")).await;
+    let ends = format!("return document.querySelector({DATA:?}).textContent.endsWith('the end')");
+    assert_eq!(browser.script(&ends).await, false);
+    browser.click("show-more").await;
+    browser
+        .wait_for("all data is shown", async || {
+            let ends = browser.script(&ends).await;
+            if ends == true { Ok(()) } else { Err(ends) }
+        })
+        .await;
+    let link = browser.attribute("[data-testid=download]", "href").await.unwrap();
+    let download = console.get(link.trim_start_matches("/api/v1")).await;
+    assert!(download.text == long, "{}", download.text.len());
+
+    assert!(!console.log().contains("panicked"), "{}", console.log());
+    open("chinese").await;
+    browser.click_selector("[data-testid=charset] option[value=GB18030]").await;
+    browser.wait_for_text(DATA, "the text", |text| text == "中文").await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn export_dialog_offers_download_and_command() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    for path in ["/app/a", "/app/b"] {
+        zookeeper::put(&client, path, b"data").await;
+    }
+    fixture.console.wait_for_znode("/app/b").await;
+    open_screen(&browser, &fixture.console, "tree?path=/app").await;
+    browser.click("export").await;
+    let dialog = "[data-testid=export-dialog]";
+    browser.wait_for_text(dialog, "the size", |text| text.contains("3 znodes, 8 B")).await;
+    let address = "/api/v1/clusters/test/export?path=/app";
+    let command = format!("curl -fsSOJ '{}'", fixture.console.url(address));
+    assert!(browser.text(dialog).await.contains(&command), "{}", browser.text(dialog).await);
+    assert_eq!(browser.attribute("[data-testid=export-download]", "href").await.as_deref(), Some(address));
+    let address = address.trim_start_matches("/api/v1");
+    let file = fixture.console.request("GET", address).send().await.unwrap().bytes().await.unwrap();
+    let mut lines = String::new();
+    GzDecoder::new(&*file).read_to_string(&mut lines).unwrap();
+    assert_eq!(lines.lines().count(), 5);
+    browser.type_keys("\u{e00c}").await;
+    browser.wait_until_gone(dialog).await;
+    wait_for_focus(&browser, "[data-testid=export]").await;
+    browser.close().await;
+}

@@ -1,0 +1,185 @@
+//! Steps that many browser tests share.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use fantoccini::key::Key;
+use harness::browser::Browser;
+use harness::console::CLUSTER;
+use harness::scale::Quantiles;
+use harness::user::PASSWORD;
+use harness::{Console, Fixture};
+
+/// Half of the changes must appear within this time, even on a busy machine. Polling would take longer.
+const MAX_MEDIAN: Duration = Duration::from_millis(500);
+
+pub(crate) const EXECUTE: &str = "[data-testid=plan-execute]";
+/// Shown if the plan has changed since the dialog was opened.
+pub(crate) const CHANGED: &str = "[data-testid=plan-changed]";
+pub(crate) const OUTCOME: &str = "[data-testid=plan-outcome]";
+pub(crate) const PLAN_DIALOG: &str = "[data-testid=plan-dialog]";
+
+pub(crate) async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
+    browser.open(&console.url(&format!("/c/{}/{screen}", CLUSTER))).await;
+    wait_until_live(browser).await;
+}
+
+pub(crate) async fn wait_until_live(browser: &Browser) {
+    browser.wait_for_attribute("[data-testid=connection-state]", "data-state", "live").await;
+}
+
+pub(crate) fn row_selector(kind: &str, path: &str) -> String {
+    format!("[data-testid={kind}-row][data-path={path:?}]")
+}
+
+/// Clicks an element with this `data-testid` in a row.
+pub(crate) async fn click_in_row(browser: &Browser, kind: &str, path: &str, id: &str) {
+    browser.click_selector(&format!("{} [data-testid={id}]", row_selector(kind, path))).await;
+}
+
+/// From top to bottom.
+pub(crate) async fn row_paths(browser: &Browser, kind: &str) -> Vec<String> {
+    browser.attributes(&format!("[data-testid={kind}-row]"), "data-path").await
+}
+
+pub(crate) async fn wait_for_rows(browser: &Browser, kind: &str, wanted: &[impl AsRef<str> + Debug]) {
+    browser
+        .wait_for(&format!("the {kind} rows are {wanted:?}"), async || {
+            let found = row_paths(browser, kind).await;
+            if found.iter().eq(wanted.iter().map(AsRef::as_ref)) { Ok(()) } else { Err(found) }
+        })
+        .await;
+}
+
+/// The text of the plan dialog, including the folded technical details.
+pub(crate) async fn plan_text(browser: &Browser) -> String {
+    browser.test_id("plan-reason").await;
+    let text = browser.script(&format!("return document.querySelector({PLAN_DIALOG:?}).textContent")).await;
+    text.as_str().unwrap_or_default().to_owned()
+}
+
+/// Fills in the plan dialog, executes the plan, and returns the audit id.
+pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: &str) -> String {
+    browser.fill("plan-reason", reason).await;
+    if !confirmation.is_empty() {
+        browser.fill("plan-confirm", confirmation).await;
+    }
+    browser.click("plan-execute").await;
+    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+    browser.text("[data-testid=audit-id]").await
+}
+
+/// The confirmation text for `evict`.
+pub(crate) fn session_suffix(session: &str) -> &str {
+    &session[session.len() - 8..]
+}
+
+/// Prints the latencies, and checks the median.
+pub(crate) fn assert_prompt(what: &str, latencies: Vec<Duration>) {
+    let (count, latencies) = (latencies.len(), Quantiles::of(latencies));
+    let [median, p95, worst] = [50.0, 95.0, 100.0].map(|percent| latencies.percentile(percent));
+    let line = format!("{what}: {count} changes, p50 {median:?}, p95 {p95:?}, worst {worst:?}");
+    harness::print_line(&line);
+    assert!(median <= MAX_MEDIAN, "{line}");
+}
+
+/// Long enough to show that something does not happen.
+pub(crate) async fn short_pause() {
+    tokio::time::sleep(Duration::from_millis(500)).await;
+}
+
+/// Fails with the element that has the focus instead.
+pub(crate) async fn has_focus(browser: &Browser, selector: &str) -> Result<(), String> {
+    let script = format!(
+        "const here = document.activeElement; \
+         return here.closest({selector:?}) ? null : here.outerHTML.slice(0, 200)"
+    );
+    match browser.script(&script).await.as_str() {
+        None => Ok(()),
+        Some(other) => Err(other.to_owned()),
+    }
+}
+
+pub(crate) async fn wait_for_focus(browser: &Browser, selector: &str) {
+    browser.wait_for(&format!("{selector} has the focus"), async || has_focus(browser, selector).await).await;
+}
+
+pub(crate) async fn tab_to(browser: &Browser, selector: &str) {
+    browser
+        .wait_for(&format!("Tab leads to {selector}"), async || {
+            let focused = has_focus(browser, selector).await;
+            if focused.is_err() {
+                browser.type_keys(&Key::Tab.to_string()).await;
+            }
+            focused
+        })
+        .await;
+}
+
+/// Opens the search of the top bar with its shortcut.
+pub(crate) async fn open_finder(browser: &Browser) {
+    let event = "new KeyboardEvent('keydown', {key: 'k', ctrlKey: true, bubbles: true})";
+    browser.script(&format!("dispatchEvent({event})")).await;
+    wait_for_focus(browser, "[data-testid=finder]").await;
+}
+
+/// Moves the focus to a button or link, and presses Enter.
+pub(crate) async fn press(browser: &Browser, id: &str) {
+    let selector = format!("[data-testid={id}]");
+    browser.wait_until_enabled(&selector, true).await;
+    tab_to(browser, &selector).await;
+    browser.type_keys(&Key::Enter.to_string()).await;
+}
+
+/// Moves the focus to a field, and types a text.
+pub(crate) async fn type_into(browser: &Browser, id: &str, text: &str) {
+    let selector = format!("[data-testid={id}]");
+    browser.wait_until_enabled(&selector, true).await;
+    tab_to(browser, &selector).await;
+    browser.type_keys(text).await;
+}
+
+/// Fills in the plan dialog and executes the plan, with the keyboard alone.
+pub(crate) async fn execute_by_keyboard(browser: &Browser, confirmation: &str) {
+    type_into(browser, "plan-reason", "a test").await;
+    if !confirmation.is_empty() {
+        type_into(browser, "plan-confirm", confirmation).await;
+    }
+    press(browser, "plan-execute").await;
+    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+}
+
+pub(crate) async fn close_plan_by_keyboard(browser: &Browser) {
+    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+}
+
+pub(crate) const SIGN_IN_PAGE: &str = "[data-testid=sign-in]";
+
+/// Starts a console for a production cluster with the users `vic` (viewer), `ann` (operator), `bob` (admin) and `eve`
+/// (operator, approver).
+pub(crate) async fn start_with_users(config: &str) -> Option<Fixture> {
+    start_with_users_and("", config).await
+}
+
+/// The configuration starts with `top`.
+pub(crate) async fn start_with_users_and(top: &str, config: &str) -> Option<Fixture> {
+    Fixture::start_with_users(top, config, "environment = 'prod-eu'\nproduction = true\n").await
+}
+
+/// Opens a screen, signs in, and waits until the page is live.
+pub(crate) async fn open_as(browser: &Browser, console: &Console, user: &str, screen: &str) {
+    browser.open(&console.url(&format!("/c/{CLUSTER}/{screen}"))).await;
+    sign_in(browser, user).await;
+    wait_until_live(browser).await;
+}
+
+pub(crate) async fn sign_in(browser: &Browser, user: &str) {
+    browser.test_id("sign-in-user").await;
+    // The browser logs the 401 response.
+    browser.clear_console_errors().await;
+    wait_for_focus(browser, "[data-testid=sign-in-user]").await;
+    browser.type_keys(&format!("{user}\u{e004}{PASSWORD}\u{e007}")).await;
+    browser.wait_until_gone(SIGN_IN_PAGE).await;
+    browser.clear_console_errors().await;
+}

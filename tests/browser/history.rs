@@ -1,0 +1,171 @@
+//! The recorded past: rewind, the timeline of a lock, the contention map and incidents.
+
+use std::time::Duration;
+
+use fantoccini::key::Key;
+use harness::browser::Browser;
+use harness::console::{CLUSTER, encode_query};
+use harness::zookeeper::options;
+use harness::{Fixture, ObjectState, Peer, TIMEOUT, eventually};
+use serde_json::json;
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{ContentionMap, IncidentPage};
+
+use crate::appearance::check_appearance;
+use crate::helpers::{open_screen, row_selector, short_pause, wait_for_focus, wait_until_live};
+
+const LOCK: &str = "/app/billing";
+const STATE: &str = "[data-testid=connection-state]";
+
+/// bob waits for ann, whose lock he gets later.
+async fn start() -> Option<(Fixture, Peer, Browser)> {
+    let thresholds = "[thresholds]\nwaiting_s = [1, 2, 3]\n";
+    let fixture = Fixture::start_with(options(), thresholds).await?;
+    let kazoo = fixture.kazoo().await?;
+    let browser = Browser::start().await?;
+    for name in ["ann", "bob"] {
+        kazoo.create_client(name, "Lock", LOCK, json!({})).await;
+    }
+    kazoo.queue_up(&fixture.client().await, LOCK, &["ann", "bob"]).await;
+    Some((fixture, kazoo, browser))
+}
+
+/// Returns a moment at which ann held the lock and bob waited.
+async fn hand_over(kazoo: &Peer, browser: &Browser) -> Timestamp {
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let moment = Timestamp(browser.script("return Date.now()").await.as_i64().expect("a time"));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    kazoo.release("ann").await.unwrap();
+    kazoo.wait_for_state("bob", ObjectState::Holding).await;
+    moment
+}
+
+/// Presses a key until the list shows this holder. It takes several changes from one holder to the next.
+async fn press_until_held_by(browser: &Browser, key: &str, holder: &str) {
+    let cell = format!("{} .c-holder", row_selector("lock", LOCK));
+    browser
+        .wait_for(&format!("`{key}` leads to {holder}"), async || {
+            if browser.text(&cell).await == holder {
+                return Ok(());
+            }
+            browser.type_keys(key).await;
+            short_pause().await;
+            Err(browser.text(&cell).await)
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn past_is_viewed_by_keyboard() {
+    let Some((fixture, kazoo, browser)) = start().await else { return };
+    let moment = hand_over(&kazoo, &browser).await;
+
+    browser.open(&fixture.console.url(&format!("/c/{CLUSTER}/locks?at={moment}"))).await;
+    browser.wait_for_attribute(STATE, "data-state", "past").await;
+    let row = row_selector("lock", LOCK);
+    browser.wait_for_text(&format!("{row} .c-holder"), "the holder", |text| text == "ann").await;
+    assert_eq!(browser.text(&format!("{row} .c-waiters")).await, "1");
+    assert!(!browser.is_enabled(&format!("{row} [data-testid=release-button]")).await);
+    let reason = browser.attribute(&format!("{row} .action"), "title").await;
+    assert!(reason.as_ref().is_some_and(|reason| reason.contains("in the past")), "{reason:?}");
+    check_appearance(&browser, "rewind").await;
+
+    press_until_held_by(&browser, "]", "bob").await;
+    press_until_held_by(&browser, "[", "ann").await;
+    assert!(browser.location().await.contains("/locks?at="));
+
+    // The tree has no past. Links to other pages keep the moment.
+    browser.type_keys("gt").await;
+    browser.test_id("live-note").await;
+    wait_until_live(&browser).await;
+    browser.type_keys("gl").await;
+    browser.wait_for_text(&format!("{row} .c-holder"), "the holder", |text| text == "ann").await;
+
+    browser.type_keys("l").await;
+    wait_until_live(&browser).await;
+    browser.wait_for_text(&format!("{row} .c-holder"), "the holder", |text| text == "bob").await;
+    assert_eq!(browser.location().await, format!("/c/{CLUSTER}/locks"));
+    assert_eq!(browser.count("[data-testid=time-bar]").await, 0);
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn timeline_and_map_show_who_blocked() {
+    let Some((fixture, kazoo, browser)) = start().await else { return };
+    let moment = hand_over(&kazoo, &browser).await;
+    // Waits are saved every ten seconds.
+    let (from, to) = (Timestamp(moment.0 - 60_000), Timestamp(moment.0 + 60_000));
+    let map = format!("/clusters/{CLUSTER}/history/contention?from={from}&to={to}&by=lock&limit=9");
+    eventually("the waits are recorded", TIMEOUT, async || {
+        let map: ContentionMap = fixture.console.get_json(&map).await;
+        if map.rows.iter().any(|row| row.name == LOCK && row.blocked_ms > 0) { Ok(()) } else { Err(map) }
+    })
+    .await;
+
+    let lock = format!("lock?path={}&view=timeline", encode_query(LOCK));
+    open_screen(&browser, &fixture.console, &lock).await;
+    let headline = "[data-testid=worst-hold]";
+    browser
+        .wait_for_text(headline, "who blocked", |text| {
+            text.contains("ann held this lock for") && text.contains("1 client waited")
+        })
+        .await;
+    browser
+        .wait_for_text(".t-lanes", "both clients", |text| text.contains("ann") && text.contains("bob"))
+        .await;
+    check_appearance(&browser, "timeline").await;
+    open_screen(&browser, &fixture.console, &format!("{lock}&as=table")).await;
+    let rows = "return [...document.querySelectorAll('[data-testid=timeline-row] .c-who')]
+        .map(cell => cell.innerText.trim())";
+    browser
+        .wait_for("a row for each client, the newest first", async || {
+            let clients = browser.script(rows).await;
+            if clients == json!(["bob", "ann"]) { Ok(()) } else { Err(clients) }
+        })
+        .await;
+    check_appearance(&browser, "timeline-table").await;
+
+    open_screen(&browser, &fixture.console, "overview?span=hour").await;
+    let row = format!("[data-testid=contention-row][data-path='{LOCK}']");
+    let chart = format!("{row} [data-testid=map-row]");
+    browser.find(&format!("{chart} path")).await;
+    check_appearance(&browser, "contention").await;
+    browser.script(&format!("document.querySelector({chart:?}).focus()")).await;
+    wait_for_focus(&browser, &chart).await;
+    browser
+        .wait_for("the arrow keys lead to the waits", async || {
+            let note = browser.text("[data-testid=cell-note]").await;
+            if note.contains("Clients were blocked for") {
+                return Ok(());
+            }
+            browser.type_keys(&Key::Left.to_string()).await;
+            Err(note)
+        })
+        .await;
+    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.wait_for_attribute(STATE, "data-state", "past").await;
+    browser.wait_for_text(&row, "the holder at that time", |text| text.contains("ann")).await;
+    assert!(browser.location().await.contains("at="));
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn long_wait_is_an_incident() {
+    let Some((fixture, _kazoo, browser)) = start().await else { return };
+    // It opens ten seconds after the wait has become a problem.
+    eventually("an incident opens", TIMEOUT * 2, async || {
+        let page: IncidentPage = fixture.console.get_json(&format!("/clusters/{CLUSTER}/incidents")).await;
+        if page.open > 0 { Ok(()) } else { Err(page) }
+    })
+    .await;
+    open_screen(&browser, &fixture.console, "incidents").await;
+    let incident = "[data-testid=incident][data-code=waiting_long]";
+    browser
+        .wait_for_text(incident, "who waits", |text| text.contains("bob") && text.contains("billing"))
+        .await;
+    assert_eq!(browser.attribute(incident, "data-open").await.as_deref(), Some("true"));
+    check_appearance(&browser, "incidents").await;
+    browser.click("incident-moment").await;
+    browser.wait_for_text("[data-testid=lock-page]", "the lock", |text| text.contains("bob")).await;
+    browser.close().await;
+}

@@ -1,0 +1,189 @@
+//! The options for a stuck lock: ask the holder, evict a session, cure.
+
+use std::time::Duration;
+
+use fantoccini::key::Key;
+use harness::browser::Browser;
+use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential};
+use harness::{Fixture, ObjectState, eventually};
+use serde_json::json;
+use tokio::sync::OnceCell;
+
+use crate::appearance::check_appearance;
+use crate::helpers::{EXECUTE, PLAN_DIALOG, confirm_plan, open_screen, plan_text, session_suffix, tab_to};
+
+const REVOKE: &str = "[data-testid=rung][data-deed=revoke]";
+const STOP: &str = "[data-testid=rung][data-deed=stop]";
+const RELEASE: &str = "[data-testid=rung][data-deed=release]";
+const GONE: &str = "[data-testid=plan-gone]";
+
+/// A server with an AdminServer, which reports watches.
+async fn fixture() -> Option<&'static Fixture> {
+    static FIXTURE: OnceCell<Option<Fixture>> = OnceCell::const_new();
+    let options = || zookeeper::Options { admin_server: true, ..zookeeper::options() };
+    FIXTURE.get_or_init(async || Fixture::start_with(options(), "").await).await.as_ref()
+}
+
+#[tokio::test]
+async fn revocable_holder_releases_on_request() {
+    let Some(fixture) = fixture().await else { return };
+    let Some(curator) = fixture.curator().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let observer = fixture.client().await;
+    let lock = "/ladder/listens";
+    let mut sessions = Vec::new();
+    for (name, more) in [("listener", json!({"revocable": true, "lets_go": true})), ("plain", json!({}))] {
+        sessions.push(curator.create_client(name, "InterProcessMutex", lock, more).await);
+    }
+    curator.queue_up(&observer, lock, &["listener", "plain"]).await;
+
+    open_screen(&browser, &fixture.console, &format!("lock?path={lock}")).await;
+    browser.wait_for_attribute(REVOKE, "data-offered", "true").await;
+    let remedies = browser.attributes("[data-testid=rung]", "data-deed").await;
+    assert_eq!(remedies, ["revoke", "stop", "release"], "safest option first");
+    let stop = browser.wait_for_text(STOP, "the client's address", |text| text.contains("127.0.0.1:")).await;
+    assert!(stop.contains(&sessions[0]), "the client's session: {stop}");
+    assert_eq!(browser.count(&format!("{STOP} [aria-label='Copy address']")).await, 1, "{stop}");
+    assert_eq!(browser.count(&format!("{STOP} .button")).await, 0, "the console cannot stop clients");
+
+    let ask = format!("{REVOKE} [data-testid=revoke-button]");
+    tab_to(&browser, &ask).await;
+    browser.type_keys(&Key::Enter.to_string()).await;
+    let plan = plan_text(&browser).await;
+    assert!(
+        plan.contains("Ask the holder to release") && plan.contains("which decides when to release the lock"),
+        "{plan}"
+    );
+    check_appearance(&browser, "sheet-ask").await;
+    confirm_plan(&browser, "the nightly job must run", "listens").await;
+    browser.wait_for_attribute(GONE, "data-gone", "true").await;
+    curator.wait_for_state("plain", ObjectState::Holding).await;
+    browser.click("plan-close").await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+
+    // The next holder does not support revocation.
+    browser.wait_for_attribute(REVOKE, "data-offered", "false").await;
+    let reason = browser.wait_for_text(REVOKE, "the reason", |text| text.contains("has data")).await;
+    assert!(!browser.is_enabled(&ask).await, "{reason}");
+    let force = browser.text(RELEASE).await;
+    check_appearance(&browser, "ladder").await;
+    browser.click_selector(&format!("{RELEASE} [data-testid=rung-release-button]")).await;
+    let plan = plan_text(&browser).await;
+    for reported in [&force, &plan] {
+        assert!(reported.contains("The old holder is not notified"), "effects on the old holder: {reported}");
+    }
+    confirm_plan(&browser, "nobody answers", "listens").await;
+    assert_eq!(browser.count(GONE).await, 0, "no revocation was requested");
+    browser.click("plan-close").await;
+    browser.wait_until_gone("[data-testid=ladders]").await;
+    zookeeper::wait_for_children(&observer, lock, 0).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn evict_releases_all_but_excluded_locks() {
+    let Some(fixture) = fixture().await else { return };
+    let Some(curator) = fixture.curator().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let observer = fixture.client().await;
+    let session = curator.connect_client("hoarder").await;
+    let paths = ["/ladder/one", "/ladder/two", "/ladder/odd"];
+    for path in paths {
+        curator.create("hoarder", path, "InterProcessMutex", path, json!({})).await;
+        curator.hold(path).await;
+    }
+    curator.create_client("heir", "InterProcessMutex", paths[0], json!({})).await;
+    curator.start_acquiring("heir").await;
+    zookeeper::wait_for_children(&observer, paths[0], 2).await;
+    // Curator sorts it first, so nobody would acquire the lock after a release.
+    zookeeper::put(&observer, "/ladder/odd/0", b"").await;
+
+    open_screen(&browser, &fixture.console, &format!("session?id={session}")).await;
+    browser
+        .wait_for("it holds three locks", async || match browser.count("[data-testid=session-holds]").await {
+            3 => Ok(()),
+            holds => Err(holds),
+        })
+        .await;
+    browser.click("evict-button").await;
+    let left = "[data-testid=plan-excluded]";
+    let reason =
+        browser.wait_for_text(left, "the excluded lock", |text| text.contains("delete it first")).await;
+    assert!(reason.starts_with("/ladder/odd/"), "{reason}");
+    let deleted = browser.attributes("[data-testid=plan-znode]", "data-path").await;
+    assert_eq!(deleted.len(), 2, "{deleted:?}");
+    for path in &paths[..2] {
+        assert!(deleted.iter().any(|znode| znode.starts_with(path)), "{path} in {deleted:?}");
+    }
+    let plan = browser.text(PLAN_DIALOG).await;
+    assert!(plan.contains(&session) && plan.contains("At /ladder/one"), "{plan}");
+    check_appearance(&browser, "sheet-evict").await;
+
+    // A lock acquired during the review makes a new review necessary.
+    curator.create("hoarder", "late", "InterProcessMutex", "/ladder/late", json!({})).await;
+    curator.hold("late").await;
+    browser.find("[data-testid=plan-changed]").await;
+    assert!(!browser.is_enabled(EXECUTE).await);
+    browser
+        .wait_for_text("[data-testid=plan-znode].differs", "the new lock", |text| {
+            text.contains("/ladder/late/")
+        })
+        .await;
+    browser.click("plan-look-again").await;
+    browser.wait_until_gone("[data-testid=plan-changed]").await;
+    confirm_plan(&browser, "its host hangs", session_suffix(&session)).await;
+    curator.wait_for_state("heir", ObjectState::Holding).await;
+    for (path, left) in [(paths[1], 0), ("/ladder/late", 0), (paths[2], 2)] {
+        zookeeper::wait_for_children(&observer, path, left).await;
+    }
+    browser.click("plan-close").await;
+    browser
+        .wait_for("only the excluded lock is left", async || {
+            let locks = browser.attributes("[data-testid=session-holds]", "data-path").await;
+            if locks == [paths[2]] { Ok(()) } else { Err(locks) }
+        })
+        .await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn stuck_lock_is_cured_from_its_finding() {
+    let Some(fixture) = fixture().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let lock = "/ladder/readers";
+    // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
+    let reader = fixture.client().await;
+    zookeeper::put(&reader, lock, b"").await;
+    let place = format!("{lock}/{}__rlock__", "5e".repeat(16));
+    create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &place, b"old reader").await;
+    kazoo.create_client("ladder-writer", "WriteLock", lock, json!({})).await;
+    kazoo.start_acquiring("ladder-writer").await;
+    let members = zookeeper::wait_for_children(&reader, lock, 2).await;
+    let writer = members.iter().find(|name| name.contains("__lock__")).unwrap();
+    let (_, _, watcher) = reader.get_and_watch_data(&format!("{lock}/{writer}")).await.unwrap();
+    eventually("a cure is offered", Duration::from_secs(20), async || {
+        let cures = fixture.console.lock(lock).await.and_then(|lock| lock.cures).unwrap_or_default();
+        if cures.is_empty() { Err(()) } else { Ok(()) }
+    })
+    .await;
+
+    open_screen(&browser, &fixture.console, &format!("lock?path={lock}")).await;
+    let cure = "[data-testid=finding][data-code=watches_later] [data-testid=cure]";
+    browser
+        .wait_for_text(cure, "its explanation", |text| {
+            text.contains("kazoo before 2.9") && text.contains(writer)
+        })
+        .await;
+    check_appearance(&browser, "cure").await;
+    browser.click_selector(&format!("{cure} [data-testid=cure-button]")).await;
+    browser
+        .wait_for_text(PLAN_DIALOG, "its plan", |text| text.contains("old reader") && text.contains(writer))
+        .await;
+    confirm_plan(&browser, "an old kazoo", "readers").await;
+    let event = tokio::time::timeout(Duration::from_secs(5), watcher.changed()).await;
+    assert!(event.is_ok(), "the reader is notified");
+    browser.click("plan-close").await;
+    browser.wait_until_gone("[data-testid=cure]").await;
+    browser.close().await;
+}

@@ -1,0 +1,360 @@
+//! Text from ZooKeeper is shown as text: it does not run, change the page, or hide.
+
+use std::time::Duration;
+
+use harness::browser::Browser;
+use harness::console::encode_query;
+use harness::untrusted_strings::untrusted_strings;
+use harness::zookeeper::{EPHEMERAL, PERSISTENT};
+use harness::{Console, Fixture, User};
+use serde_json::{Value, json};
+use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
+use zooscope_protocol::ZnodePath;
+
+use crate::FIXTURE;
+use crate::helpers::{EXECUTE, PLAN_DIALOG, open_as, open_screen, plan_text, row_selector, start_with_users};
+
+/// Returns scripts that ran, elements that were injected, and invisible characters.
+const FIND_PROBLEMS: &str = r#"
+    const wrong = [];
+    if (window.harmed) wrong.push("a script ran");
+    if (({}).polluted !== undefined || Object.keys(Object.prototype).length) wrong.push("every object was changed");
+    for (const line of window.forbidden) wrong.push(`forbidden: ${line}`);
+    const foreign = "[data-evil], x-evil, img, iframe, object, embed, base, math, details[ontoggle], plaintext, xmp, frame, meta[http-equiv], form[action*=evil]";
+    for (const element of document.querySelectorAll(foreign)) wrong.push(`an element of theirs: ${element.outerHTML.slice(0, 200)}`);
+    // Uses the browser's own Unicode tables.
+    const hidden = /(?![\n\r\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
+    const look = (where, text) => { if (hidden.test(text)) wrong.push(`it hides in ${where}: ${JSON.stringify(text.slice(0, 200))}`); };
+    look("the title", document.title);
+    const texts = document.createTreeWalker(document.documentElement, NodeFilter.SHOW_TEXT);
+    while (texts.nextNode()) look(`<${texts.currentNode.parentElement?.localName} class="${texts.currentNode.parentElement?.className}">`, texts.currentNode.data);
+    for (const element of document.querySelectorAll("*")) {
+        for (const {name, value} of element.attributes) {
+            if (name.startsWith("on")) wrong.push(`an attribute of theirs: ${name}`);
+            if (name === "title" || name === "placeholder" || name === "alt" || name.startsWith("aria-")) look(`${name} of <${element.localName}>`, value);
+            if (["href", "src", "action"].includes(name) && !/^(\/|#|https?:)/.test(value)) wrong.push(`an address of theirs: ${value.slice(0, 200)}`);
+        }
+    }
+    return wrong.slice(0, 20);"#;
+
+/// Navigates without loading the page.
+const NAVIGATE: &str =
+    "history.pushState({}, '', arguments[0]); dispatchEvent(new PopStateEvent('popstate'));";
+
+async fn assert_harmless(browser: &Browser, what: &str) {
+    assert_eq!(browser.script(FIND_PROBLEMS).await, json!([]), "{what}");
+}
+
+async fn navigate(browser: &Browser, address: &str) {
+    browser.client().execute(NAVIGATE, vec![json!(address)]).await.unwrap();
+}
+
+async fn wait_for_drawing(browser: &Browser) {
+    let frames =
+        "const done = arguments[0]; requestAnimationFrame(() => requestAnimationFrame(() => done(true)))";
+    browser.client().execute_async(frames, Vec::new()).await.unwrap();
+}
+
+/// Checks all rows of a list, and returns how many there are.
+async fn scroll_through(browser: &Browser, what: &str) -> usize {
+    let mut seen = std::collections::BTreeSet::new();
+    loop {
+        wait_for_drawing(browser).await;
+        assert_harmless(browser, what).await;
+        let rows = browser
+            .script("return [...document.querySelectorAll('[data-path]')].map(row => row.dataset.path)")
+            .await;
+        seen.extend(rows.as_array().unwrap().iter().filter_map(|row| row.as_str().map(str::to_owned)));
+        let more = "const list = [...document.querySelectorAll('main *')].filter(element =>
+                element.scrollHeight > element.clientHeight + 2 && ['auto', 'scroll'].includes(getComputedStyle(element).overflowY))
+                .sort((a, b) => b.scrollHeight - a.scrollHeight)[0];
+            if (!list) return false;
+            const before = list.scrollTop;
+            list.scrollTop += list.clientHeight * 0.8;
+            return list.scrollTop > before;";
+        if browser.script(more).await != json!(true) {
+            return seen.len();
+        }
+    }
+}
+
+/// Uses the test strings as names, as data, in ACLs and as lock holders.
+async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
+    let texts = untrusted_strings();
+    let root = ZnodePath::parse("/hostile").unwrap();
+    let names: Vec<String> = texts
+        .iter()
+        // ZooKeeper accepts no characters beyond U+FFFF, which `ZnodePath` does not check.
+        .filter(|text| text.len() < 1_000 && text.chars().all(|c| c < '\u{10000}'))
+        .filter(|text| !text.contains('/') && root.child(text).is_ok())
+        .cloned()
+        .collect();
+    for directory in ["/hostile", "/hostile/tree", "/hostile/data", "/hostile/locks"] {
+        client.mkdir(directory, &PERSISTENT).await.unwrap();
+    }
+    for (place, text) in texts.iter().enumerate() {
+        let id = AuthId::new("digest", &format!("x:{}", text.replace([':', '\0'], "_")));
+        let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, id)];
+        let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
+        client.create(&format!("/hostile/data/n{place:03}"), text.as_bytes(), &mode).await.unwrap();
+    }
+    for (place, name) in names.iter().enumerate() {
+        client.create(&format!("/hostile/tree/{name}"), name.as_bytes(), &PERSISTENT).await.unwrap();
+        let lock = format!("/hostile/locks/{name}");
+        client.create(&lock, b"", &PERSISTENT).await.unwrap();
+        let identity = &texts[place % texts.len()];
+        let contender = format!("{lock}/{place:032x}__lock__0000000000");
+        client.create(&contender, identity.as_bytes(), &EPHEMERAL).await.unwrap();
+    }
+    names
+}
+
+#[tokio::test]
+async fn untrusted_text_is_harmless_on_every_screen() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    let names = create_untrusted_znodes(&client).await;
+    assert!(names.len() > 120, "{} usable as names", names.len());
+    write_untrusted_reasons(&fixture.console).await;
+
+    browser.record_csp_violations().await;
+    open_as(&browser, &fixture.console, "bob", "tree?path=/hostile/tree").await;
+    expand(&browser, "/hostile").await;
+    expand(&browser, "/hostile/tree").await;
+    browser.find("[data-testid=tree-row][data-path^='/hostile/tree/']").await;
+    let seen = scroll_through(&browser, "the tree").await;
+    assert!(seen > names.len(), "{seen} of {} rows were checked", names.len());
+
+    for place in 0..untrusted_strings().len() {
+        let path = format!("/hostile/data/n{place:03}");
+        navigate(&browser, &format!("/c/test/tree?path={}", encode_query(&path))).await;
+        let name = format!("n{place:03}");
+        browser.wait_for_text(".crumbs", &name, |text| text.contains(&name)).await;
+        browser.wait_for_text("[data-testid=node-panel]", "its ACL", |text| text.contains("Access")).await;
+        assert_harmless(&browser, &format!("{path}: {:?}", untrusted_strings()[place])).await;
+    }
+    for name in &names {
+        let path = encode_query(&format!("/hostile/tree/{name}"));
+        navigate(&browser, &format!("/c/test/tree?path={path}")).await;
+        wait_for_drawing(&browser).await;
+        assert_harmless(&browser, &format!("the znode {name:?}")).await;
+    }
+    for (place, name) in names.iter().enumerate() {
+        let path = encode_query(&format!("/hostile/locks/{name}"));
+        navigate(&browser, &format!("/c/test/lock?path={path}")).await;
+        browser.find(&format!("[data-testid=holder][data-path*='{place:032x}__lock__']")).await;
+        assert_harmless(&browser, &format!("the lock {name:?}")).await;
+    }
+    let screens = "locks overview events sessions waits findings queues recipes approvals audit";
+    for screen in screens.split(' ') {
+        open_screen(&browser, &fixture.console, screen).await;
+        browser.wait_until_gone("main .bone").await;
+        let seen = scroll_through(&browser, screen).await;
+        assert!(screen != "locks" || seen >= names.len(), "{seen} locks were checked");
+    }
+    check_dialogs(&browser, &fixture, &names).await;
+    check_prototype_names(&browser).await;
+    browser.close().await;
+}
+
+async fn expand(browser: &Browser, path: &str) {
+    let row = row_selector("tree", path);
+    browser.find(&row).await;
+    if browser.attribute(&row, "aria-expanded").await.as_deref() != Some("true") {
+        browser.click_selector(&format!("{row} .twist")).await;
+    }
+}
+
+/// Uses the test strings as reasons, which the audit log and the freeze banner show.
+async fn write_untrusted_reasons(console: &Console) {
+    let bob = User::sign_in(console, "bob").await;
+    let fits = |text: &&String| (3..=500).contains(&text.trim().chars().count());
+    let texts = untrusted_strings();
+    let reasons: Vec<&String> = texts.iter().filter(fits).collect();
+    assert!(reasons.len() > 150);
+    for (place, reason) in reasons.iter().enumerate() {
+        let reply = bob.post("/freeze", &json!({"on": place % 2 == 0, "reason": reason})).await;
+        assert_eq!(reply.status, 200, "{reason:?}: {}", reply.text);
+    }
+    bob.post("/freeze", &json!({"on": true, "reason": "<b data-evil>x</b>\u{202e}pots"})).await;
+}
+
+async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
+    let bob = User::sign_in(&fixture.console, "bob").await;
+    assert_eq!(bob.post("/freeze", &json!({"on": false, "reason": "go on"})).await.status, 200);
+    for name in names.iter().step_by(7) {
+        let path = encode_query(&format!("/hostile/locks/{name}"));
+        open_screen(browser, &fixture.console, &format!("lock?path={path}")).await;
+        browser.click_selector("[data-testid=lock-page] [data-testid=release-button]").await;
+        plan_text(browser).await;
+        browser.fill("plan-reason", "<b data-evil>x</b>").await;
+        assert_harmless(browser, &format!("the plan for {name:?}")).await;
+    }
+    // The user agent, in the user's list of sessions.
+    let other = fixture.console.request("POST", "/login").headers(fixture.console.site_headers());
+    let other = other
+        .header("user-agent", "<b data-evil>x</b>")
+        .json(&json!({"user": "bob", "password": harness::user::PASSWORD}));
+    assert_eq!(fixture.console.send(other).await.status, 200);
+    open_screen(browser, &fixture.console, "locks").await;
+    browser.click("person").await;
+    browser.click("sign-ins-button").await;
+    browser
+        .wait_for_text("[data-testid=sign-ins-dialog]", "the user agent", |text| text.contains("data-evil"))
+        .await;
+    assert_harmless(browser, "the list of sessions").await;
+}
+
+/// Names such as `__proto__` are ordinary text.
+async fn check_prototype_names(browser: &Browser) {
+    for (place, text) in untrusted_strings()
+        .iter()
+        .enumerate()
+        .filter(|(_, text)| text.contains("__proto__") || text.contains("constructor"))
+    {
+        navigate(browser, &format!("/c/test/tree?path=/hostile/data/n{place:03}")).await;
+        let key = if text.contains("__proto__") { "__proto__" } else { "constructor" };
+        browser.wait_for_text("[data-testid=node-panel] pre", text, |shown| shown.contains(key)).await;
+        assert_harmless(browser, text).await;
+    }
+    for name in ["__proto__", "constructor", "toString"] {
+        navigate(browser, &format!("/c/test/tree?path=/hostile/tree/{name}")).await;
+        browser.wait_for_text("[data-testid=node-panel]", name, |text| text.contains(name)).await;
+    }
+}
+
+#[tokio::test]
+async fn page_and_server_escape_the_same_characters() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    open_screen(&browser, &fixture.console, "overview").await;
+    let script = "
+        const found = [];
+        for (let code = 0; code <= 0x10ffff; code++) {
+            if (code >= 0xd800 && code <= 0xdfff) continue;
+            const c = String.fromCodePoint(code);
+            if (document.createTextNode(c).data !== c) found.push(code);
+        }
+        return found;";
+    let page: Vec<u32> = serde_json::from_value(browser.script(script).await).unwrap();
+    let server: Vec<u32> =
+        ('\0'..=char::MAX).filter(|c| zooscope_protocol::escape::is_invisible(*c)).map(u32::from).collect();
+    assert_eq!(page, server);
+    // All DOM interfaces escape the text.
+    let scripts = "
+        const text = document.createTextNode(''), box = document.createElement('p'), c = 'a\\u202eb', before = document.title;
+        const shown = [document.createTextNode(c).data];
+        text.data = c; shown.push(text.data);
+        text.nodeValue = c; shown.push(text.data);
+        box.textContent = c; shown.push(box.textContent);
+        box.title = ''; box.setAttribute('title', c); shown.push(box.title);
+        box.setAttribute('aria-label', c); shown.push(box.ariaLabel);
+        document.title = c; shown.push(document.title);
+        document.title = before;
+        box.setAttribute('data-path', c);
+        return [new Set(shown).size, shown[0], box.dataset.path === c];";
+    assert_eq!(browser.script(scripts).await, json!([1, "a\\u{202e}b", true]));
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn injected_script_does_not_run() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    browser.record_csp_violations().await;
+    open_screen(&browser, &fixture.console, "overview").await;
+    assert_harmless(&browser, "the overview").await;
+    let attempts: [(&str, &str); 9] = [
+        ("markup", "document.body.innerHTML += '<b data-evil>x</b>'"),
+        (
+            "markup with a handler",
+            "document.body.insertAdjacentHTML('beforeend', '<p onclick=\"harmed=1\">x</p>')",
+        ),
+        ("an image", "document.createElement('div').innerHTML = '<img src=x onerror=harmed=1>'"),
+        ("a fragment", "document.createRange().createContextualFragment('<script>harmed=1</' + 'script>')"),
+        (
+            "a script's text",
+            "const s = document.createElement('script'); s.text = 'harmed=1'; document.body.append(s)",
+        ),
+        (
+            "a script from elsewhere",
+            "const s = document.createElement('script'); s.src = 'http://evil.test/x.js'; document.body.append(s)",
+        ),
+        ("an evaluation", "window.setTimeout('harmed=1', 0)"),
+        ("another policy", "trustedTypes.createPolicy('other', {createHTML: x => x})"),
+        (
+            "a frame's markup",
+            "document.createElement('iframe').srcdoc = '<script>parent.harmed=1</' + 'script>'",
+        ),
+    ];
+    for (what, attempt) in attempts {
+        let tried =
+            format!("try {{ {attempt}; return 'nobody minded' }} catch (error) {{ return error.name }}");
+        let result = browser.script(&tried).await;
+        assert!(["TypeError", "EvalError"].contains(&result.as_str().unwrap()), "{what}: {result}");
+    }
+    let inline = "
+        const script = document.createElement('script');
+        script.append('harmed=1');
+        document.body.append(script);
+        const link = document.createElement('a');
+        link.href = 'javascript:harmed=1';
+        document.body.append(link);
+        link.click();
+        const button = document.createElement('button');
+        try { button.setAttribute('onclick', 'harmed=1') } catch {}
+        document.body.append(button);
+        button.click();";
+    browser.script(inline).await;
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    assert_eq!(browser.script("return window.harmed ?? null").await, Value::Null, "no script ran");
+    let forbidden = browser.csp_violations().await.join("\n");
+    assert!(
+        forbidden.contains("require-trusted-types-for") && forbidden.contains("script-src"),
+        "{forbidden}"
+    );
+    // The site's own markup is allowed.
+    let plain =
+        "const box = document.createElement('template'); box.innerHTML = '<span class=\"spring\"></span>';
+        return box.content.firstChild.className";
+    assert_eq!(browser.script(plain).await, json!("spring"));
+    browser.clear_console_errors().await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn lookalike_name_does_not_confirm_plan() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    // Without escaping it would look like `payments`.
+    let (queue, name) = ("/spoof/pay\u{202e}stnem\u{202c}", "pay\\u{202e}stnem\\u{202c}");
+    kazoo.create_client("q", "Queue", queue, json!({})).await;
+    kazoo.put("q", "one").await;
+    browser.record_csp_violations().await;
+    open_as(&browser, &fixture.console, "bob", &format!("queue?path={}", encode_query(queue))).await;
+    browser.click("put-button").await;
+    browser.fill("put-data", "two").await;
+    browser.click("put-review").await;
+    assert!(plan_text(&browser).await.contains(name));
+    assert_harmless(&browser, "the plan").await;
+    browser.fill("plan-reason", "a test").await;
+    for other in ["payments", "paystnem", queue.rsplit('/').next().unwrap()] {
+        browser
+            .client()
+            .execute("document.querySelector('[data-testid=plan-confirm]').value = ''", Vec::new())
+            .await
+            .unwrap();
+        browser.fill("plan-confirm", other).await;
+        browser
+            .wait_for_text(PLAN_DIALOG, "that the text differs", |text| text.contains("The text is not"))
+            .await;
+        assert!(!browser.is_enabled(EXECUTE).await, "{other:?} does not confirm it");
+    }
+    browser.fill("plan-confirm", name).await;
+    browser.wait_until_enabled(EXECUTE, true).await;
+    browser.click_selector(EXECUTE).await;
+    browser.wait_for_attribute("[data-testid=plan-outcome]", "data-outcome", "done").await;
+    browser.close().await;
+}

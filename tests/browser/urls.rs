@@ -1,0 +1,104 @@
+//! Opening or reloading a URL shows the same screen.
+
+use harness::browser::Browser;
+use harness::zookeeper;
+use serde_json::json;
+
+use crate::FIXTURE;
+use crate::helpers::wait_until_live;
+
+/// What identifies a screen. Ages and counts are left out, because they change.
+const SCREEN_STATE: &str = "
+    const texts = (selector, read) => [...document.querySelectorAll(selector)].map(read);
+    return JSON.stringify({
+        titles: texts('h1', title => title.textContent.replace(/[0-9\\u202f]+$/, '')),
+        rows: texts('[data-row]', row => row.dataset.path + ' ' + row.matches('.chosen'))
+            .filter(row => !row.startsWith('/') || row.startsWith('/addresses')),
+        pressed: texts('main [aria-pressed=true]', button => button.textContent),
+        filters: texts('main input', input => input.value),
+        panels: texts('main [data-testid$=-page], main [data-testid$=-panel], main [data-testid=peek]',
+            panel => panel.dataset.testid),
+        current: texts('[aria-current=page]', link => link.getAttribute('href')),
+        title: document.title,
+        bones: document.querySelectorAll('main .skeleton, main .bone').length,
+    })";
+
+#[tokio::test]
+async fn url_restores_its_screen() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let observer = fixture.client().await;
+    let session = kazoo.connect_client("ann").await;
+    for lock in ["/addresses/a b", "/addresses/ü&=?#"] {
+        kazoo.create("ann", lock, "Lock", lock, json!({})).await;
+        kazoo.hold(lock).await;
+    }
+    kazoo.create("ann", "queue", "Queue", "/addresses/queue", json!({})).await;
+    kazoo.put("queue", "work").await;
+    let item = zookeeper::wait_for_children(&observer, "/addresses/queue", 1).await.remove(0);
+    let encode = |path: &str| harness::console::encode_query(path);
+    let path = encode("/addresses/ü&=?#");
+
+    for (screen, expected) in [
+        ("overview".to_owned(), "Overview"),
+        (format!("locks?q={}&sort=path", encode("/addresses/")), "/addresses/a b true|false"),
+        (format!("lock?path={path}&q={}&sort=held", encode("/addresses/")), "/addresses/ü&=?# true"),
+        (format!("queues?q={}&sort=depth", encode("/addresses/")), "/addresses/queue false"),
+        (
+            format!("queue?path={}&item={item}&q={}", encode("/addresses/queue"), encode("/addresses/")),
+            "peek",
+        ),
+        (format!("tree?path={path}"), "/addresses/ü&=?# true"),
+        (format!("events?q={}", encode("path:/addresses/queue/** type:created")), "created"),
+        (format!("waits?session={session}"), "session-page"),
+        (format!("sessions?q={session}"), session.as_str()),
+        (format!("session?id={session}&q={session}"), "session-page"),
+        ("findings?code=herd".to_owned(), "findings-page"),
+        ("incidents".to_owned(), "incidents-page"),
+        ("recipes".to_owned(), "recipes-page"),
+    ] {
+        let address = fixture.console.url(&format!("/c/test/{screen}"));
+        browser.open(&address).await;
+        let first = stable_screen_state(&browser, expected).await;
+        let place = browser.location().await;
+        // A new page, then a reload.
+        browser.open("about:blank").await;
+        browser.open(&fixture.console.url(&place)).await;
+        assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
+        browser.reload().await;
+        assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
+        assert_eq!(browser.location().await, place, "the address stays");
+        let link = ".bar [aria-label='Copy link to this page']";
+        assert_eq!(browser.count(link).await, 1, "{screen} has a link button");
+    }
+
+    browser.open(&fixture.console.url("/")).await;
+    stable_screen_state(&browser, "Overview").await;
+    assert_eq!(browser.location().await, "/c/test/overview");
+    browser.open(&fixture.console.url("/c/nowhere/locks")).await;
+    browser
+        .wait_for_text("[data-testid=notice]", "the known clusters", |text| {
+            text.contains("Available clusters: test.")
+        })
+        .await;
+    browser.open(&fixture.console.url("/c/test/nothing")).await;
+    browser.wait_for_text("[data-testid=empty]", "an error", |text| text.contains("Page not found")).await;
+    // The browser logs an error for each refused stream of the unknown cluster.
+    browser.clear_console_errors().await;
+    browser.close().await;
+}
+
+/// The state of the screen when it is live, complete, and contains one of these texts, separated by `|`.
+async fn stable_screen_state(browser: &Browser, expected: &str) -> String {
+    wait_until_live(browser).await;
+    let mut before = String::new();
+    browser
+        .wait_for(&format!("the page contains {expected}"), async || {
+            let now = browser.script(SCREEN_STATE).await.as_str().unwrap_or_default().to_owned();
+            let same = std::mem::replace(&mut before, now.clone()) == now;
+            let complete = now.contains("\"bones\":0") && expected.split('|').any(|text| now.contains(text));
+            if same && complete { Ok(now) } else { Err(now) }
+        })
+        .await
+}

@@ -1,0 +1,118 @@
+//! Measures frames, memory and response times of a page.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::Browser;
+
+/// Records when the page has drawn a value, by the page's own clock.
+#[derive(Debug)]
+pub struct Stopwatch<'a>(&'a Browser);
+
+/// Times between frames, in milliseconds.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Frames {
+    pub count: usize,
+    pub median: f64,
+    pub longest: f64,
+    pub over_50_ms: usize,
+    /// Tasks of the page that took over 50 ms. A late frame without one waited for a processor.
+    pub long_tasks: usize,
+}
+
+impl Browser {
+    /// Observes a JavaScript expression that returns a string or `null`.
+    pub async fn stopwatch(&self, expression: &str) -> Stopwatch<'_> {
+        // The frame has been drawn when the task after its animation callbacks runs.
+        let script = "
+            const read = () => EXPRESSION;
+            const asked = new Set();
+            const shown = window.shownAt = new Map();
+            const look = () => {
+                const value = read();
+                if (value === null || asked.has(value)) return;
+                asked.add(value);
+                requestAnimationFrame(() => setTimeout(() => shown.set(value, Date.now())));
+            };
+            const all = { subtree: true, childList: true, characterData: true, attributes: true };
+            new MutationObserver(look).observe(document.body, all);
+            look();";
+        self.script(&script.replace("EXPRESSION", expression)).await;
+        Stopwatch(self)
+    }
+
+    /// Runs `each`, a JavaScript statement, before each frame.
+    pub async fn measure_frames(&self, span: Duration, each: &str) -> Frames {
+        // A script may run for 30 seconds only, so the result is fetched later.
+        let begin = format!(
+            "window.pace = {{ took: [], long: 0, last: performance.now(), end: performance.now() + {} }}; \
+             new PerformanceObserver(list => window.pace.long += list.getEntries().length).observe({{ type: 'longtask' }}); \
+             const step = now => {{ const pace = window.pace; pace.took.push(now - pace.last); pace.last = now; {each}; \
+             if (now < pace.end) requestAnimationFrame(step); else pace.over = true; }}; \
+             requestAnimationFrame(now => {{ window.pace.last = now; requestAnimationFrame(step); }});",
+            span.as_millis()
+        );
+        self.script(&begin).await;
+        tokio::time::sleep(span).await;
+        self.wait_for("all frames are measured", async || {
+            let over = self.script("return window.pace.over === true").await;
+            if over == json!(true) { Ok(()) } else { Err(over) }
+        })
+        .await;
+        let took = self.script("return window.pace.took").await;
+        let mut took: Vec<f64> = took.as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
+        took.sort_by(f64::total_cmp);
+        let long = self.script("return window.pace.long").await;
+        Frames {
+            long_tasks: long.as_u64().map_or(0, |long| long as usize),
+            count: took.len(),
+            median: took.get(took.len() / 2).copied().unwrap_or_default(),
+            longest: took.last().copied().unwrap_or_default(),
+            over_50_ms: took.iter().filter(|took| **took > 50.0).count(),
+        }
+    }
+
+    /// JavaScript objects and WebAssembly memory in bytes, after a garbage collection.
+    pub async fn heap_bytes(&self) -> u64 {
+        self.devtools("HeapProfiler.collectGarbage", json!({})).await;
+        let used = self.devtools("Runtime.getHeapUsage", json!({})).await;
+        // WebAssembly memory is backing storage.
+        let bytes = |key: &str| used[key].as_f64().unwrap_or_default() as u64;
+        bytes("usedSize") + bytes("backingStorageSize")
+    }
+
+    /// Milliseconds from a JavaScript statement until an expression is true.
+    pub async fn time_until(&self, statement: &str, expression: &str) -> f64 {
+        let script = format!(
+            "const done = arguments[arguments.length - 1]; const start = performance.now(); {statement}; \
+             const look = () => {{ if ({expression}) done(performance.now() - start); else requestAnimationFrame(look); }}; look();"
+        );
+        let answer = self.client.execute_async(&script, Vec::new()).await.expect("the page responds");
+        answer.as_f64().expect("a number of milliseconds")
+    }
+
+    /// Milliseconds from the start of the navigation until an expression is true.
+    pub async fn since_navigation(&self, expression: &str) -> f64 {
+        let script = format!(
+            "const done = arguments[arguments.length - 1]; \
+             const look = () => {{ if ({expression}) done(performance.now()); else requestAnimationFrame(look); }}; look();"
+        );
+        let answer = self.client.execute_async(&script, Vec::new()).await.expect("the page responds");
+        answer.as_f64().expect("a number of milliseconds")
+    }
+
+    async fn devtools(&self, command: &str, parameters: Value) -> Value {
+        self.driver.devtools(&self.session, command, parameters).await
+    }
+}
+
+impl Stopwatch<'_> {
+    /// Waits until the page shows a value, and returns the time since `start`, in milliseconds since the epoch.
+    pub async fn time_since(&self, start: i64, value: &str) -> Duration {
+        let script = format!("return window.shownAt.get({value:?}) ?? null");
+        let expectation = format!("the page shows {value}");
+        let shown = self.0.wait_for(&expectation, async || self.0.script(&script).await.as_i64().ok_or(()));
+        Duration::from_millis(u64::try_from(shown.await - start).unwrap_or(0))
+    }
+}

@@ -1,0 +1,90 @@
+//! A ZooKeeper with a console.
+
+use serde_json::Value;
+use tokio::sync::OnceCell;
+use zookeeper_client::Client;
+use zooscope_protocol::Role;
+
+use crate::console::CLUSTER;
+use crate::user::{User, users_config};
+use crate::zookeeper::{self, Options, PrivateZooKeeper, options};
+use crate::{Console, Peer, TIMEOUT, eventually};
+
+#[derive(Debug)]
+pub struct Fixture {
+    // Dropped in this order.
+    pub console: Console,
+    pub zookeeper: PrivateZooKeeper,
+}
+
+/// Started when first needed. Statics are never dropped, so the processes end with the test process.
+#[derive(Debug)]
+pub struct SharedFixture(OnceCell<Fixture>);
+
+impl Fixture {
+    /// Waits until the mirror is live. Returns `None` and reports a skipped test if ZooKeeper is not installed.
+    pub async fn start() -> Option<Self> {
+        Self::start_with(options(), "").await
+    }
+
+    /// `config` is added to the console's configuration.
+    pub async fn start_with(options: Options, config: &str) -> Option<Self> {
+        let zookeeper = zookeeper::start(options).await?;
+        let console = Console::start_with_config(&zookeeper.connect(), config).await;
+        console.wait_until_live(TIMEOUT).await;
+        Some(Self { console, zookeeper })
+    }
+
+    /// With the users `vic` (viewer), `ann` (operator), `bob` (admin) and `eve` (operator, approver). The configuration
+    /// starts with `top`; `tables` follows the users, and `cluster` is part of the cluster's table.
+    pub async fn start_with_users(top: &str, tables: &str, cluster: &str) -> Option<Self> {
+        let zookeeper = zookeeper::start(options()).await?;
+        let users = users_config(&[
+            ("vic", Role::Viewer, false),
+            ("ann", Role::Operator, false),
+            ("bob", Role::Admin, false),
+            ("eve", Role::Operator, true),
+        ]);
+        let connect = zookeeper.connect();
+        let config = format!(
+            "{top}{users}{tables}[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\n{cluster}"
+        );
+        let console = Console::start_configured(&config).await;
+        let bob = User::sign_in(&console, "bob").await;
+        eventually("the mirror is live", TIMEOUT, async || {
+            let clusters: Value = bob.get_json("/clusters").await;
+            if clusters[0]["status"] == "live" { Ok(()) } else { Err(clusters) }
+        })
+        .await;
+        Some(Self { console, zookeeper })
+    }
+
+    /// A client that does not use the console.
+    pub async fn client(&self) -> Client {
+        zookeeper::client(&self.zookeeper.connect()).await
+    }
+
+    pub async fn kazoo(&self) -> Option<Peer> {
+        Peer::kazoo(&self.zookeeper.connect()).await
+    }
+
+    pub async fn curator(&self) -> Option<Peer> {
+        Peer::curator(&self.zookeeper.connect()).await
+    }
+}
+
+impl SharedFixture {
+    pub const fn new() -> Self {
+        Self(OnceCell::const_new())
+    }
+
+    pub async fn get(&self) -> Option<&Fixture> {
+        self.0.get_or_try_init(async || Fixture::start().await.ok_or(())).await.ok()
+    }
+}
+
+impl Default for SharedFixture {
+    fn default() -> Self {
+        Self::new()
+    }
+}

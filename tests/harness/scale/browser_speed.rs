@@ -1,0 +1,157 @@
+//! Measures the site with large directories, many locks and many changes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+
+use super::many_browsers::{CommitTimes, ContendedLocks};
+use super::seeded_zookeeper;
+use crate::Console;
+use crate::browser::{Browser, Frames};
+use crate::console::CLUSTER;
+use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
+
+const LOCKS_ROOT: &str = "/many";
+/// Pixels before each frame; three rows.
+const SCROLL_STEP: u32 = 96;
+
+#[derive(Debug, Clone)]
+pub struct LargeDirectory {
+    /// From the key press until the children are shown, in milliseconds.
+    pub opened: f64,
+    pub scrolled: Frames,
+}
+
+pub async fn open_large_directory(
+    console: &Console,
+    browser: &Browser,
+    directory: &str,
+    span: Duration,
+) -> LargeDirectory {
+    let parent = directory.rsplit_once('/').map_or("/", |(parent, _)| parent);
+    open_screen(browser, console, &format!("tree?path={parent}")).await;
+    let arrow = |path: &str| {
+        format!(
+            "document.querySelector('[data-testid=tree-row][data-path=\"{path}\"]')\
+             .dispatchEvent(new KeyboardEvent('keydown', {{key: 'ArrowRight', bubbles: true}}))"
+        )
+    };
+    let row = |path: &str| format!("[data-testid=tree-row][data-path=\"{path}\"]");
+    browser.find(&row(parent)).await;
+    if browser.count(&row(directory)).await == 0 {
+        browser.script(&arrow(parent)).await;
+    }
+    browser.find(&row(directory)).await;
+    let children = format!(
+        "document.querySelectorAll('[data-testid=tree-row][data-path^=\"{directory}/\"]').length >= 5"
+    );
+    let opened = browser.time_until(&arrow(directory), &children).await;
+    let list = "(() => { let at = document.querySelector('[data-testid=tree-row]'); \
+                while (at && at.scrollHeight <= at.clientHeight + 1) at = at.parentElement; return at; })()";
+    browser.script(&format!("window.list = {list}")).await;
+    let scrolled = browser.measure_frames(span, &format!("window.list.scrollTop += {SCROLL_STEP}")).await;
+    LargeDirectory { opened, scrolled }
+}
+
+pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Client {
+    let client = seeded_zookeeper::client(connect).await;
+    client.mkdir(LOCKS_ROOT, &PERSISTENT).await.expect("a directory");
+    let numbers: Vec<usize> = (0..count).collect();
+    stream::iter(numbers.chunks(250))
+        .for_each_concurrent(4, |numbers| {
+            let client = &client;
+            async move {
+                let mut writer = client.new_multi_writer();
+                for number in numbers {
+                    let lock = format!("{LOCKS_ROOT}/lock-{number:05}");
+                    writer.add_create(&lock, b"", &PERSISTENT).expect("a valid path");
+                    let contender = format!("{lock}/{}", kazoo_contender(*number));
+                    writer.add_create(&contender, b"a worker", &EPHEMERAL).expect("a valid path");
+                }
+                writer.commit().await.expect("locks are created");
+            }
+        })
+        .await;
+    client
+}
+
+/// In milliseconds.
+pub async fn time_cold_load(console: &Console, browser: &Browser, count: usize) -> f64 {
+    browser.open(&console.url(&format!("/c/{CLUSTER}/locks"))).await;
+    let number = format!("{count}");
+    let listed = format!(
+        "document.querySelectorAll('[data-testid=lock-row]').length >= 10 && \
+         (document.querySelector('main h1')?.parentElement?.textContent ?? '').replace(/\\D/g, '') === '{number}'"
+    );
+    browser.since_navigation(&listed).await
+}
+
+#[derive(Debug, Clone)]
+pub struct BusyList {
+    pub per_second: f64,
+    pub frames: Frames,
+    /// Bytes after a fifth of the time, and at the end.
+    pub heap: (u64, u64),
+}
+
+pub async fn watch_busy_list(
+    connect: &str,
+    console: &Console,
+    browser: &Browser,
+    rate: usize,
+    span: Duration,
+) -> BusyList {
+    let mut locks = ContendedLocks::create(connect).await;
+    open_screen(browser, console, "locks").await;
+    browser.find("[data-testid=lock-row]").await;
+    let committed: CommitTimes = Arc::default();
+    let early = span / 5;
+    let handing_over = async {
+        let start = std::time::Instant::now();
+        let changes = locks.hand_over_locks(rate, span + Duration::from_secs(2), &committed).await;
+        changes as f64 / start.elapsed().as_secs_f64()
+    };
+    let measuring = async {
+        tokio::time::sleep(early).await;
+        let before = browser.heap_bytes().await;
+        let frames = browser.measure_frames(span - early, "").await;
+        (frames, (before, browser.heap_bytes().await))
+    };
+    let (per_second, (frames, heap)) = tokio::join!(handing_over, measuring);
+    BusyList { per_second, frames, heap }
+}
+
+async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
+    browser.open(&console.url(&format!("/c/{CLUSTER}/{screen}"))).await;
+    browser.wait_for_attribute("[data-testid=connection-state]", "data-state", "live").await;
+}
+
+/// Compressed with brotli, without fonts and images.
+pub async fn site_size(console: &Console) -> u64 {
+    let http = reqwest::Client::new();
+    let packed = async |path: &str| {
+        let reply =
+            http.get(console.url(path)).header("accept-encoding", "br").send().await.expect("a response");
+        reply.bytes().await.expect("a body").len() as u64
+    };
+    let plain = async |path: &str| {
+        let reply = http.get(console.url(path)).send().await.expect("a response");
+        reply.text().await.expect("a body")
+    };
+    let mut size = packed("/").await;
+    let mut seen = vec![plain("/").await];
+    let mut known = std::collections::BTreeSet::new();
+    while let Some(text) = seen.pop() {
+        for path in text.split(['"', '\'', '(', ')', '`']).filter(|part| part.starts_with("/assets/")) {
+            if path.ends_with(".woff2") || path.ends_with(".svg") || !known.insert(path.to_owned()) {
+                continue;
+            }
+            size += packed(path).await;
+            if path.ends_with(".js") {
+                seen.push(plain(path).await);
+            }
+        }
+    }
+    size
+}

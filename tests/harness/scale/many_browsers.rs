@@ -1,0 +1,315 @@
+//! Many browsers watch the list of locks while the locks change hands. One of them never reads.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
+use zookeeper_client::Client;
+use zooscope_protocol::codec::{Codec, Message};
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::replica::Received;
+use zooscope_protocol::{Content, Replica, ServerFrame, View};
+
+use super::Quantiles;
+use super::seeded_zookeeper;
+use crate::Console;
+use crate::console::CLUSTER;
+use crate::stream::StreamClient;
+use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
+
+/// Root, number of locks, contenders of each lock.
+const LOCKS: (&str, usize, usize) = ("/contended", 100, 4);
+const SESSIONS: usize = 8;
+/// Browsers that decode each frame immediately, to measure the lag.
+const SAMPLED_BROWSERS: usize = 20;
+/// How long browsers may take after the last change.
+const SETTLE_TIME: Duration = Duration::from_secs(10);
+const CHANGE_INTERVAL: Duration = Duration::from_millis(10);
+
+#[derive(Debug, Clone)]
+pub struct BrowserLoad {
+    pub per_second: f64,
+    pub cores: f64,
+    /// Resident memory of the console for each browser, in bytes.
+    pub bytes_each: Option<u64>,
+    /// From the reply to a change until the new holder is shown.
+    pub lag: Quantiles,
+    /// Time after the last change until all browsers were correct. `None` if some were not within [`SETTLE_TIME`].
+    pub converged_after: Option<Duration>,
+    pub correct_browsers: usize,
+}
+
+/// Lock path to the znode name of the holder.
+type Holders = BTreeMap<String, String>;
+
+pub async fn measure(
+    connect: &str,
+    console: &Console,
+    browsers: usize,
+    rate: usize,
+    span: Duration,
+) -> BrowserLoad {
+    let mut locks = ContendedLocks::create(connect).await;
+    crate::eventually("the locks are recognised", Duration::from_secs(20), async || {
+        let found = console.locks().await.len();
+        if found >= LOCKS.1 { Ok(()) } else { Err(found) }
+    })
+    .await;
+    let before = console.resident_kib();
+    let committed: CommitTimes = Arc::default();
+    let frames: SharedFrames = Arc::default();
+    let (stop, stopped) = watch::channel(false);
+    // Read at the end. A lost sample would distort the result, so a full channel panics.
+    let (lags, mut lag) = mpsc::channel(1 << 22);
+    let mut tasks = JoinSet::new();
+    for number in 0..browsers {
+        let mut stream = StreamClient::open(console).await;
+        let id = stream.subscribe(view()).await;
+        if number % (browsers / SAMPLED_BROWSERS).max(1) == 0 {
+            // Spread from the first to the last browser.
+            let (committed, lags, mut stopped) = (committed.clone(), lags.clone(), stopped.clone());
+            tasks.spawn(async move {
+                let mut shown = Holders::new();
+                let mut last = Instant::now();
+                loop {
+                    tokio::select! {
+                        received = stream.next() => if !matches!(received, Received::Changed(_)) { continue },
+                        _ = stopped.changed() => return (shown, last),
+                    }
+                    let Some(Content::Locks(list)) = stream.content(id) else { continue };
+                    last = Instant::now();
+                    let now = holders(list);
+                    let committed = committed.lock();
+                    let new_holders = now.iter().filter(|(path, holder)| shown.get(*path) != Some(holder));
+                    for commit in new_holders.filter_map(|(_, holder)| committed.get(holder)) {
+                        // The receiver is dropped after the measurement.
+                        lags.try_send(last.saturating_duration_since(*commit)).expect("the channel has room");
+                    }
+                    drop(committed);
+                    shown = now;
+                }
+            });
+        } else {
+            tasks.spawn(collect_frames(stream, frames.clone(), stopped.clone()));
+        }
+    }
+    drop(lags);
+    let mut stalled = StreamClient::open(console).await;
+    stalled.subscribe(view()).await;
+
+    // Use a separate thread, so that the browsers don't slow down the changes.
+    let changing = {
+        let committed = committed.clone();
+        let runtime = tokio::runtime::Handle::current();
+        std::thread::spawn(move || {
+            let own = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            // The sessions belong to the outer runtime.
+            let _entered = runtime.enter();
+            let changes = own.block_on(locks.hand_over_locks(rate, span, &committed));
+            (locks, changes)
+        })
+    };
+    let start = (Instant::now(), console.cpu_time());
+    let changed = tokio::task::spawn_blocking(move || changing.join()).await.expect("a thread");
+    let (locks, changes) = changed.expect("the locks change hands");
+    let (ended, took) = (Instant::now(), start.0.elapsed().as_secs_f64());
+    let cores = match (start.1, console.cpu_time()) {
+        (Some(before), Some(after)) => (after - before).as_secs_f64() / took,
+        _ => 0.0,
+    };
+    let after = console.resident_kib();
+    // Wait for frames that are still on their way.
+    tokio::time::sleep(SETTLE_TIME).await;
+    // Read this first: decoding keeps all processors busy for a while.
+    let expected = locks.actual_holders().await;
+    stop.send_replace(true);
+    let (mut correct, mut last) = (0, ended);
+    while let Some(browser) = tasks.join_next().await {
+        let (shown, at) = browser.expect("a browser");
+        correct += usize::from(shown == expected);
+        last = last.max(at);
+    }
+    drop(stalled);
+    let mut sample = Vec::new();
+    while let Ok(one) = lag.try_recv() {
+        sample.push(one);
+    }
+    let bytes_each = before
+        .zip(after)
+        .map(|(before, after)| after.saturating_sub(before) * 1_024 / browsers.max(1) as u64);
+    BrowserLoad {
+        per_second: changes as f64 / took,
+        cores,
+        bytes_each,
+        lag: Quantiles::of(sample),
+        converged_after: (correct == browsers).then(|| last - ended),
+        correct_browsers: correct,
+    }
+}
+
+/// Equal frames of all browsers are stored once.
+type SharedFrames = Arc<Mutex<FrameCache>>;
+
+#[derive(Debug, Default)]
+struct FrameCache {
+    frames: HashSet<Arc<[u8]>>,
+    /// The result of a sequence of frames, by their addresses.
+    shown: HashMap<Vec<usize>, Holders>,
+}
+
+/// Stores frames and decodes them at the end. Otherwise the test program itself would be measured.
+async fn collect_frames(
+    mut stream: StreamClient,
+    kept: SharedFrames,
+    mut stopped: watch::Receiver<bool>,
+) -> (Holders, Instant) {
+    let mut own: Vec<Arc<[u8]>> = Vec::new();
+    let mut last = Instant::now();
+    loop {
+        let message = tokio::select! {
+            message = stream.next_message() => message,
+            _ = stopped.changed() => break,
+        };
+        match &message {
+            // Only snapshots and deltas are stored.
+            Message::Binary(bytes) if matches!(bytes.first(), Some(1 | 2)) => {
+                last = Instant::now();
+                let mut kept = kept.lock();
+                let known = kept.frames.get(bytes.as_slice()).cloned();
+                let frame = known.unwrap_or_else(|| Arc::from(bytes.as_slice()));
+                kept.frames.insert(frame.clone());
+                own.push(frame);
+            }
+            _ => drop(stream.decode(&message).await),
+        }
+    }
+    let key: Vec<usize> = own.iter().map(|frame| frame.as_ptr().addr()).collect();
+    if let Some(shown) = kept.lock().shown.get(&key) {
+        return (shown.clone(), last);
+    }
+    let mut replica = Replica::default();
+    let (id, _) = replica.subscribe(CLUSTER, view());
+    for frame in own {
+        let frame: ServerFrame = Codec::Postcard.decode(&Message::Binary(frame.to_vec())).expect("a frame");
+        let received = replica.receive(frame);
+        assert!(matches!(received, Received::Changed(_)), "no frame is missing: {received:?}");
+    }
+    let shown = match replica.content(id) {
+        Some(Content::Locks(list)) => holders(list),
+        _ => Holders::new(),
+    };
+    kept.lock().shown.insert(key, shown.clone());
+    (shown, last)
+}
+
+/// When a contender became the holder, by the name of its znode.
+pub(super) type CommitTimes = Arc<Mutex<HashMap<String, Instant>>>;
+
+fn view() -> View {
+    View::Locks { query: LOCKS.0.to_owned(), sort: LockSort::Path, limit: 1_000 }
+}
+
+fn holders(list: &zooscope_protocol::view::LockList) -> Holders {
+    let held = list.rows.iter().filter_map(|lock| Some((lock.path.to_string(), lock.holders.first()?)));
+    held.map(|(path, holder)| (path, holder.path.name().to_owned())).collect()
+}
+
+pub(super) struct ContendedLocks {
+    clients: Vec<Client>,
+    queues: Vec<std::collections::VecDeque<(usize, String)>>,
+    next: usize,
+}
+
+impl ContendedLocks {
+    pub(super) async fn create(connect: &str) -> Self {
+        let mut clients = Vec::new();
+        for _ in 0..SESSIONS {
+            clients.push(seeded_zookeeper::client(connect).await);
+        }
+        let mut locks = Self { clients, queues: vec![Default::default(); LOCKS.1], next: 0 };
+        for lock in 0..LOCKS.1 {
+            locks.clients[0].mkdir(&lock_path(lock), &PERSISTENT).await.expect("a lock is created");
+            for _ in 0..LOCKS.2 {
+                locks.create_contender(lock).await;
+            }
+        }
+        locks
+    }
+
+    fn enqueue_contender(&mut self, lock: usize) -> (usize, String) {
+        self.next += 1;
+        let contender = (self.next % SESSIONS, kazoo_contender(self.next));
+        self.queues[lock].push_back(contender.clone());
+        contender
+    }
+
+    async fn create_contender(&mut self, lock: usize) {
+        let (session, name) = self.enqueue_contender(lock);
+        let path = format!("{}/{name}", lock_path(lock));
+        self.clients[session].create(&path, b"", &EPHEMERAL).await.expect("a contender is created");
+    }
+
+    /// Replaces holders at the given rate, and returns the number of changes.
+    pub(super) async fn hand_over_locks(
+        &mut self,
+        rate: usize,
+        span: Duration,
+        committed: &CommitTimes,
+    ) -> usize {
+        let start = Instant::now();
+        let mut ticks = interval(CHANGE_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
+        let (mut changes, mut lock) = (0, 0);
+        let locks_per_tick = (rate as f64 * CHANGE_INTERVAL.as_secs_f64() / 2.0).ceil() as usize;
+        while start.elapsed() < span {
+            ticks.tick().await;
+            let mut changing = Vec::new();
+            for _ in 0..locks_per_tick {
+                lock = (lock + 1) % LOCKS.1;
+                let (owner, old) = self.queues[lock].pop_front().expect("a holder");
+                let (session, new) = self.enqueue_contender(lock);
+                let (_, holder) = self.queues[lock].front().expect("a waiter").clone();
+                changing.push((
+                    owner,
+                    format!("{}/{old}", lock_path(lock)),
+                    session,
+                    format!("{}/{new}", lock_path(lock)),
+                    holder,
+                ));
+            }
+            let clients = &self.clients;
+            let changing = changing.into_iter().map(|(owner, old, session, new, holder)| async move {
+                let create = clients[session].create(&new, b"", &EPHEMERAL);
+                let delete = async {
+                    clients[owner].delete(&old, None).await.expect("a holder is deleted");
+                    committed.lock().insert(holder, Instant::now());
+                };
+                let (created, ()) = tokio::join!(create, delete);
+                created.expect("a contender is created");
+            });
+            futures::future::join_all(changing).await;
+            changes += locks_per_tick * 2;
+        }
+        changes
+    }
+
+    /// According to ZooKeeper.
+    async fn actual_holders(&self) -> Holders {
+        let mut holders = Holders::new();
+        for lock in 0..LOCKS.1 {
+            let directory = lock_path(lock);
+            let names = self.clients[0].list_children(&directory).await.expect("a listing");
+            let first = names.into_iter().min().expect("a holder");
+            holders.insert(directory, first);
+        }
+        holders
+    }
+}
+
+fn lock_path(lock: usize) -> String {
+    format!("{}/l{lock:03}", LOCKS.0)
+}

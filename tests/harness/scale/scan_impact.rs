@@ -1,0 +1,105 @@
+//! Measures the latency of another client, with and without a console that scans.
+
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::{Duration, Instant};
+
+use tokio::time::{MissedTickBehavior, interval};
+use tokio_util::sync::CancellationToken;
+use zookeeper_client::Client;
+
+use super::Quantiles;
+use super::seeded_zookeeper::{self, Budget, SeededZooKeeper};
+use crate::zookeeper;
+
+const ZNODE: &str = "/impact";
+const REQUEST_INTERVAL: Duration = Duration::from_millis(2);
+/// Alternate often, so that other load on the machine affects both sides.
+const ROUNDS: u32 = 5;
+
+/// Current phase.
+const IDLE: u8 = 0;
+const WITHOUT_CONSOLE: u8 = 1;
+const DURING_SCAN: u8 = 2;
+
+#[derive(Debug, Clone)]
+pub struct ScanImpact {
+    pub without_console: Latency,
+    pub during_scan: Latency,
+    pub scan_duration: Duration,
+}
+
+#[derive(Debug, Clone)]
+pub struct Latency {
+    pub reads: Quantiles,
+    pub writes: Quantiles,
+}
+
+/// Starts the console repeatedly, because a scan is short. `span` is the time for each phase.
+pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
+    let client = seeded_zookeeper::client(&seeded.zookeeper.connect()).await;
+    zookeeper::put(&client, ZNODE, b"").await;
+    let (phase, stop) = (AtomicU8::new(IDLE), CancellationToken::new());
+    let rounds = async {
+        // Let the server warm up.
+        tokio::time::sleep(span / 4).await;
+        let (mut scans, mut scanned) = (0, Duration::ZERO);
+        for round in 1..=ROUNDS {
+            phase.store(WITHOUT_CONSOLE, Ordering::SeqCst);
+            tokio::time::sleep(span / ROUNDS).await;
+            phase.store(IDLE, Ordering::SeqCst);
+            while scanned < span * round / ROUNDS {
+                let console = seeded.console(Budget::Default).await;
+                console.lower_priority();
+                let began = Instant::now();
+                phase.store(DURING_SCAN, Ordering::SeqCst);
+                console.wait_until_live(Duration::from_secs(600)).await;
+                phase.store(IDLE, Ordering::SeqCst);
+                scanned += began.elapsed();
+                scans += 1;
+            }
+        }
+        stop.cancel();
+        scanned / scans
+    };
+    let (samples, scan) = tokio::join!(measure_requests(&client, &stop, &phase), rounds);
+    let latency = |phase| {
+        let of = |write| {
+            let fits = samples.iter().filter(|sample| (sample.phase, sample.write) == (phase, write));
+            Quantiles::of(fits.map(|sample| sample.took).collect())
+        };
+        Latency { reads: of(false), writes: of(true) }
+    };
+    ScanImpact {
+        without_console: latency(WITHOUT_CONSOLE),
+        during_scan: latency(DURING_SCAN),
+        scan_duration: scan,
+    }
+}
+
+struct Sample {
+    phase: u8,
+    write: bool,
+    took: Duration,
+}
+
+/// Ignores requests that span two phases.
+async fn measure_requests(client: &Client, stop: &CancellationToken, phase: &AtomicU8) -> Vec<Sample> {
+    let mut ticks = interval(REQUEST_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut samples, mut write) = (Vec::new(), false);
+    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        write = !write;
+        let before = phase.load(Ordering::SeqCst);
+        let sent = Instant::now();
+        if write {
+            client.set_data(ZNODE, &[b'x'; 64], None).await.expect("a write");
+        } else {
+            client.get_data(ZNODE).await.expect("a read");
+        }
+        let took = sent.elapsed();
+        if phase.load(Ordering::SeqCst) == before {
+            samples.push(Sample { phase: before, write, took });
+        }
+    }
+    samples
+}

@@ -1,0 +1,159 @@
+//! A ZooKeeper with a large tree.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream;
+use zookeeper_client::Client;
+
+use crate::console::CLUSTER;
+use crate::zookeeper::{Error, Options, PERSISTENT, PrivateZooKeeper};
+use crate::{Console, Fixture, TIMEOUT};
+
+pub const ROOT: &str = "/tree";
+/// Writes in one transaction.
+const BATCH: usize = 1_000;
+/// Sessions, and transactions in flight for each.
+const WRITERS: (usize, usize) = (2, 3);
+
+/// Directories below [`ROOT`], and the znodes in each.
+#[derive(Debug, Clone, Copy)]
+pub struct TreeSize {
+    pub directories: usize,
+    pub znodes_each: usize,
+    pub bytes_each: usize,
+}
+
+#[derive(Debug)]
+pub struct SeededZooKeeper {
+    pub zookeeper: PrivateZooKeeper,
+    pub size: TreeSize,
+}
+
+/// How fast the console may read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Budget {
+    Default,
+    /// 100 KiB per second while the server is busy.
+    Low,
+    Unlimited,
+}
+
+impl TreeSize {
+    /// Without the directories.
+    pub fn leaf_count(&self) -> usize {
+        self.directories * self.znodes_each
+    }
+
+    pub fn directory(number: usize) -> String {
+        format!("{ROOT}/d{number:04}")
+    }
+
+    pub fn leaf(directory: usize, number: usize) -> String {
+        format!("{ROOT}/d{directory:04}/n{number:07}")
+    }
+}
+
+/// Uses Java's default compiler and garbage collector, like a production server.
+pub fn server_options(heap_mib: u32) -> Options {
+    let java = ["-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=4"];
+    Options {
+        heap_mib,
+        // Sessions of up to one minute, so that they survive on a busy machine.
+        tick_ms: 3_000,
+        java: java.map(str::to_owned).to_vec(),
+        // Avoid snapshots during a measurement.
+        extra: ["snapCount=100000000", "preAllocSize=65536"].map(str::to_owned).to_vec(),
+        ..Options::default()
+    }
+}
+
+impl SeededZooKeeper {
+    pub async fn start(size: TreeSize, heap_mib: u32) -> Result<Self, Error> {
+        let zookeeper = PrivateZooKeeper::start(server_options(heap_mib)).await?;
+        let seeded = Self { zookeeper, size };
+        let client = seeded.client().await;
+        let mut paths = vec![ROOT.to_owned()];
+        paths.extend((0..size.directories).map(TreeSize::directory));
+        for batch in paths.chunks(BATCH) {
+            create(&client, batch, b"").await;
+        }
+        let data = vec![b'x'; size.bytes_each];
+        seeded.in_batches(0, async |client, paths| create(client, &paths, &data).await).await;
+        Ok(seeded)
+    }
+
+    /// Keeps the first `left` znodes of each directory.
+    pub async fn delete_all_but(&self, left: usize) {
+        self.in_batches(left, async |client, paths| {
+            let mut writer = client.new_multi_writer();
+            paths.iter().for_each(|path| writer.add_delete(path, None).expect("a valid path"));
+            writer.commit().await.expect("a batch of znodes is deleted");
+        })
+        .await;
+    }
+
+    pub async fn client(&self) -> Client {
+        client(&self.zookeeper.connect()).await
+    }
+
+    /// Returns before the mirror is live.
+    pub async fn console(&self, budget: Budget) -> Console {
+        console(&self.zookeeper.connect(), budget).await
+    }
+
+    /// Writes all leaves but the first `skipped` of each directory.
+    async fn in_batches(&self, skipped: usize, write: impl AsyncFn(&Client, Vec<String>)) {
+        let mut clients = Vec::new();
+        for _ in 0..WRITERS.0 {
+            clients.push(self.client().await);
+        }
+        let leaves = (0..self.size.directories).flat_map(|directory| {
+            (skipped..self.size.znodes_each).map(move |number| TreeSize::leaf(directory, number))
+        });
+        let mut leaves = leaves.peekable();
+        let mut batches = Vec::new();
+        while leaves.peek().is_some() {
+            batches.push(leaves.by_ref().take(BATCH).collect::<Vec<_>>());
+        }
+        let (clients, write) = (&clients, &write);
+        stream::iter(batches.into_iter().enumerate())
+            .map(|(number, paths)| async move { write(&clients[number % clients.len()], paths).await })
+            .buffer_unordered(WRITERS.0 * WRITERS.1)
+            .for_each(async |()| {})
+            .await;
+    }
+}
+
+/// Uses a long session timeout.
+pub async fn client(connect: &str) -> Client {
+    let connector = Client::connector().with_session_timeout(Duration::from_secs(60));
+    connector.connect(connect).await.expect("a client connects to the measured ZooKeeper")
+}
+
+/// An empty ZooKeeper with a console whose mirror is live.
+pub async fn start_empty() -> Result<Fixture, Error> {
+    let zookeeper = PrivateZooKeeper::start(server_options(1_024)).await?;
+    let console = console(&zookeeper.connect(), Budget::Default).await;
+    console.wait_until_live(TIMEOUT).await;
+    Ok(Fixture { console, zookeeper })
+}
+
+/// Returns before the mirror is live.
+pub async fn console(connect: &str, budget: Budget) -> Console {
+    let budget = match budget {
+        Budget::Default => String::new(),
+        Budget::Low => "requests_per_second = 10\nkib_per_second = 100\n".to_owned(),
+        Budget::Unlimited => format!("requests_per_second = {0}\nkib_per_second = {0}\n", u32::MAX),
+    };
+    let cluster = format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = 'off'\n");
+    Console::start_configured(&format!("{cluster}{budget}")).await
+}
+
+async fn create(client: &Client, paths: &[String], data: &[u8]) {
+    let mut writer = client.new_multi_writer();
+    for path in paths {
+        writer.add_create(path, data, &PERSISTENT).expect("a valid path");
+    }
+    writer.commit().await.expect("a batch of znodes is created");
+}

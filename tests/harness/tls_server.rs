@@ -1,0 +1,165 @@
+//! A TLS proxy in front of a plaintext server.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair,
+    date_time_ymd,
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_util::sync::CancellationToken;
+
+#[derive(Debug)]
+pub struct CertificateAuthority {
+    issuer: CertifiedIssuer<'static, KeyPair>,
+    folder: tempfile::TempDir,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct ServerCertificate<'a> {
+    /// Host name or address.
+    pub name: &'a str,
+    pub expired: bool,
+}
+
+/// PEM files.
+#[derive(Debug, Clone)]
+pub struct CertificateFiles {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+    /// Certificate and key.
+    pub combined: PathBuf,
+}
+
+/// Stops on drop.
+#[derive(Debug)]
+pub struct TlsServer {
+    address: SocketAddr,
+    received: Arc<Mutex<Vec<u8>>>,
+    stop: CancellationToken,
+}
+
+impl CertificateAuthority {
+    pub fn new() -> Self {
+        let mut params = CertificateParams::new(Vec::new()).expect("parameters");
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let issuer =
+            CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("a certificate");
+        let folder = tempfile::tempdir().expect("a folder");
+        std::fs::write(folder.path().join("ca.pem"), issuer.pem()).expect("the file is saved");
+        Self { issuer, folder }
+    }
+
+    /// The certificate of the authority.
+    pub fn file(&self) -> PathBuf {
+        self.folder.path().join("ca.pem")
+    }
+
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// For a user or a host.
+    pub fn issue_certificate(&self, name: &str) -> CertificateFiles {
+        let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
+        params.distinguished_name = DistinguishedName::new();
+        params.distinguished_name.push(DnType::CommonName, name);
+        let key = KeyPair::generate().expect("a key");
+        let certificate = params.signed_by(&key, &self.issuer).expect("a certificate").pem();
+        let write = |kind: &str, text: &str| {
+            crate::write_private_file(self.folder.path(), &format!("{name}-{kind}.pem"), text)
+        };
+        CertificateFiles {
+            combined: write("both", &format!("{}{certificate}", key.serialize_pem())),
+            certificate: write("certificate", &certificate),
+            key: write("key", &key.serialize_pem()),
+        }
+    }
+
+    fn server_config(&self, certificate: ServerCertificate<'_>) -> ServerConfig {
+        let mut params = CertificateParams::new(vec![certificate.name.to_owned()]).expect("a name");
+        if certificate.expired {
+            (params.not_before, params.not_after) = (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
+        }
+        let key = KeyPair::generate().expect("a key");
+        let signed = params.signed_by(&key, &self.issuer).expect("a certificate");
+        ServerConfig::builder()
+            .with_no_client_auth()
+            .with_single_cert(
+                vec![CertificateDer::from(signed.der().to_vec())],
+                PrivateKeyDer::try_from(key.serialize_der()).expect("a key"),
+            )
+            .expect("they fit")
+    }
+}
+
+impl Default for CertificateAuthority {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl TlsServer {
+    /// Accepts TLS on 127.0.0.1, and forwards to `HOST:PORT` without it.
+    pub async fn start(
+        authority: &CertificateAuthority,
+        certificate: ServerCertificate<'_>,
+        target: &str,
+    ) -> Self {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
+        let address = listener.local_addr().expect("an address");
+        let acceptor = TlsAcceptor::from(Arc::new(authority.server_config(certificate)));
+        let heard = Arc::new(Mutex::new(Vec::new()));
+        let stop = CancellationToken::new();
+        let (hearing, stopping, target) = (heard.clone(), stop.clone(), target.to_owned());
+        tokio::spawn(async move {
+            while let Some(Ok((stream, _))) = stopping.run_until_cancelled(listener.accept()).await {
+                let (acceptor, hearing, target) = (acceptor.clone(), hearing.clone(), target.clone());
+                let stopping = stopping.clone();
+                let carrying = async move {
+                    let Ok(stream) = acceptor.accept(stream).await else { return };
+                    let Ok(server) = TcpStream::connect(&target).await else { return };
+                    let (mut from_client, mut to_client) = tokio::io::split(stream);
+                    let (mut from_server, mut to_server) = server.into_split();
+                    let up = async {
+                        let mut piece = vec![0; 64 * 1024];
+                        while let Ok(length @ 1..) = from_client.read(&mut piece).await {
+                            hearing.lock().extend(&piece[..length]);
+                            if to_server.write_all(&piece[..length]).await.is_err() {
+                                break;
+                            }
+                        }
+                    };
+                    tokio::select! {
+                        () = up => {}
+                        _ = tokio::io::copy(&mut from_server, &mut to_client) => {}
+                    }
+                };
+                tokio::spawn(async move { stopping.run_until_cancelled(carrying).await });
+            }
+        });
+        Self { address, received: heard, stop }
+    }
+
+    pub fn port(&self) -> u16 {
+        self.address.port()
+    }
+
+    /// What clients have sent, decrypted.
+    pub fn received_bytes(&self) -> Vec<u8> {
+        self.received.lock().clone()
+    }
+}
+
+impl Drop for TlsServer {
+    fn drop(&mut self) {
+        self.stop.cancel();
+    }
+}

@@ -1,0 +1,162 @@
+//! Reads ZooKeeper's transaction log from the disk. Format (ZooKeeper 3.8, `FileTxnLog`, `zookeeper.jute`): a header of
+//! 16 bytes; then for each transaction a checksum (8 bytes), a length (4 bytes), the transaction and `B`, until a
+//! length of 0.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+/// An ephemeral znode that was deleted by another session than its owner.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ForeignDeletion {
+    pub path: String,
+    pub czxid: i64,
+}
+
+/// Sorted by path and creation.
+pub fn foreign_deletions(server: &Path) -> Vec<ForeignDeletion> {
+    let mut taken = read_transaction_log(server).foreign_deletions;
+    taken.sort();
+    taken
+}
+
+/// How many transactions of each session changed a znode.
+pub fn write_counts(server: &Path) -> BTreeMap<i64, usize> {
+    read_transaction_log(server).write_counts
+}
+
+pub fn open_sessions(server: &Path) -> BTreeSet<i64> {
+    read_transaction_log(server).open_sessions
+}
+
+fn read_transaction_log(server: &Path) -> LogState {
+    let folder = server.join("data/version-2");
+    let mut logs: Vec<_> = fs::read_dir(&folder)
+        .unwrap_or_else(|error| panic!("{}: {error}", folder.display()))
+        .filter_map(|entry| entry.ok().map(|entry| entry.path()))
+        .filter_map(|path| {
+            let zxid = path.file_name()?.to_str()?.strip_prefix("log.")?;
+            Some((i64::from_str_radix(zxid, 16).ok()?, path.clone()))
+        })
+        .collect();
+    logs.sort();
+    let mut history = LogState::default();
+    for (_, log) in logs {
+        let bytes = fs::read(&log).unwrap_or_else(|error| panic!("{}: {error}", log.display()));
+        history.apply_log(&bytes).unwrap_or_else(|| panic!("{} is no transaction log", log.display()));
+    }
+    history
+}
+
+#[derive(Default)]
+struct LogState {
+    /// By path: czxid, and the owner or 0.
+    existing: BTreeMap<String, (i64, i64)>,
+    foreign_deletions: Vec<ForeignDeletion>,
+    write_counts: BTreeMap<i64, usize>,
+    open_sessions: BTreeSet<i64>,
+}
+
+/// Transaction types.
+const CREATE: [i32; 2] = [1, 15];
+const CREATE_PERSISTENT: [i32; 2] = [19, 21];
+const DELETE: [i32; 2] = [2, 20];
+const MULTI: i32 = 14;
+const CREATE_SESSION: i32 = -10;
+const CLOSE_SESSION: i32 = -11;
+/// All types that change a znode. Failed transactions have type -1.
+const WRITES: [i32; 10] = [1, 2, 5, 7, 13, 14, 15, 19, 20, 21];
+
+impl LogState {
+    fn apply_log(&mut self, log: &[u8]) -> Option<()> {
+        let mut reader = Reader(log);
+        (reader.take(4)? == b"ZKLG").then_some(())?;
+        reader.take(12)?;
+        loop {
+            // The file is padded with zeros.
+            if reader.0.len() < 12 || reader.0[..12] == [0; 12] {
+                return Some(());
+            }
+            reader.take(8)?;
+            let transaction = reader.bytes()?;
+            reader.take(1)?;
+            let mut transaction = Reader(transaction);
+            let session = transaction.long()?;
+            transaction.int()?;
+            let zxid = transaction.long()?;
+            transaction.long()?;
+            let kind = transaction.int()?;
+            if WRITES.contains(&kind) {
+                *self.write_counts.entry(session).or_default() += 1;
+            }
+            self.apply_transaction(kind, &mut transaction, session, zxid)?;
+        }
+    }
+
+    fn apply_transaction(&mut self, kind: i32, body: &mut Reader<'_>, session: i64, zxid: i64) -> Option<()> {
+        match kind {
+            _ if CREATE.contains(&kind) => {
+                let path = body.text()?;
+                body.bytes()?;
+                for _ in 0..body.int()? {
+                    body.int()?;
+                    body.text()?;
+                    body.text()?;
+                }
+                let ephemeral = body.take(1)? == [1];
+                self.existing.insert(path, (zxid, if ephemeral { session } else { 0 }));
+            }
+            _ if CREATE_PERSISTENT.contains(&kind) => drop(self.existing.insert(body.text()?, (zxid, 0))),
+            _ if DELETE.contains(&kind) => {
+                let path = body.text()?;
+                if let Some((czxid, owner)) = self.existing.remove(&path)
+                    && owner != 0
+                    && owner != session
+                {
+                    self.foreign_deletions.push(ForeignDeletion { path, czxid });
+                }
+            }
+            MULTI => {
+                for _ in 0..body.int()? {
+                    let kind = body.int()?;
+                    self.apply_transaction(kind, &mut Reader(body.bytes()?), session, zxid)?;
+                }
+            }
+            CREATE_SESSION => drop(self.open_sessions.insert(session)),
+            CLOSE_SESSION => {
+                self.open_sessions.remove(&session);
+                self.existing.retain(|_, (_, owner)| *owner != session);
+            }
+            _ => {}
+        }
+        Some(())
+    }
+}
+
+/// Big-endian numbers, and byte strings with their length.
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn take(&mut self, count: usize) -> Option<&'a [u8]> {
+        let (taken, rest) = self.0.split_at_checked(count)?;
+        self.0 = rest;
+        Some(taken)
+    }
+
+    fn int(&mut self) -> Option<i32> {
+        Some(i32::from_be_bytes(self.take(4)?.try_into().ok()?))
+    }
+
+    fn long(&mut self) -> Option<i64> {
+        Some(i64::from_be_bytes(self.take(8)?.try_into().ok()?))
+    }
+
+    fn bytes(&mut self) -> Option<&'a [u8]> {
+        let length = self.int()?;
+        if length < 0 { Some(&[]) } else { self.take(usize::try_from(length).ok()?) }
+    }
+
+    fn text(&mut self) -> Option<String> {
+        self.bytes().and_then(|bytes| String::from_utf8(bytes.to_vec()).ok())
+    }
+}

@@ -1,0 +1,198 @@
+//! Changes of ACLs.
+
+use std::time::Duration;
+
+use harness::console::{CLUSTER, confirmation};
+use harness::zookeeper::{self, PERSISTENT, SESSION_TIMEOUT};
+use harness::{Console, Fixture, TIMEOUT, eventually};
+use serde_json::json;
+use zookeeper_client::{Acl, AuthId, Client, Error, Permission};
+use zooscope_protocol::action::{Restore, SetAcl};
+use zooscope_protocol::bulk::{
+    BulkAction, BulkProgress, BulkRequest, BulkState, SelectedJob, SelectedTree, Selection,
+};
+use zooscope_protocol::{AclEntry, Action, Plan, RefusalCode};
+
+use crate::queue_fixture::refusal_code;
+use crate::znode_actions::node_target;
+
+const PASSWORD: &str = "canary-sesame";
+/// Base64 of the SHA-1 hash of `ana:canary-sesame`.
+const HASH: &str = "nGFgh5SUBMI9b7HjAauG0/BQFdw=";
+const BULK_TIMEOUT: Duration = Duration::from_secs(120);
+
+fn entry(scheme: &str, id: &str, permissions: u32) -> AclEntry {
+    AclEntry { scheme: scheme.to_owned(), id: id.to_owned(), permissions }
+}
+
+/// Replaces the ACL that the znode has now.
+async fn set_acl(console: &Console, path: &str, acl: &[AclEntry]) -> Action {
+    let node = console.wait_for_znode(path).await;
+    let (target, acl_version) = (node_target(&node), node.stat.aversion);
+    Action::SetAcl(SetAcl { target, acl_version, acl: acl.to_vec() })
+}
+
+async fn wait_for_plan(console: &Console, action: &Action) -> Plan {
+    eventually("the mirror has the znode", TIMEOUT, async || console.plan(action).await).await
+}
+
+#[tokio::test]
+async fn password_gives_access_until_acl_is_restored() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (client, console) = (fixture.client().await, &fixture.console);
+    zookeeper::put(&client, "/app/config", b"data").await;
+    // The console has no user, so it needs READ and ADMIN for everyone.
+    let acl = [entry("world", "anyone", 17), entry("password", &format!("ana:{PASSWORD}"), 31)];
+    let action = set_acl(console, "/app/config", &acl).await;
+    let plan = wait_for_plan(console, &action).await;
+    assert!(!serde_json::to_string(&plan).unwrap().contains(PASSWORD));
+    let executed = console.execute_plan(&plan, "password").await.unwrap();
+    assert_eq!(executed.refusal, None);
+
+    let create = async |client: &Client, name: &str| {
+        client.create(&format!("/app/config/{name}"), b"", &PERSISTENT).await.map(drop)
+    };
+    assert_eq!(create(&client, "a").await, Err(Error::NoAuth));
+    let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
+    let connector = connector.with_auth("digest", format!("ana:{PASSWORD}").as_bytes());
+    let ana = connector.connect(&fixture.zookeeper.connect()).await.unwrap();
+    assert_eq!(create(&ana, "a").await, Ok(()));
+
+    assert_eq!(refusal_code(console, &action).await, RefusalCode::Changed, "the ACL has another version");
+    let lockout = set_acl(console, "/app/config", &[entry("world", "anyone", 15)]).await;
+    assert_eq!(refusal_code(console, &lockout).await, RefusalCode::NotAllowed);
+
+    let restore = Action::Restore(Restore { audit_id: executed.audit_id.clone() });
+    console.execute_action(&restore).await;
+    assert_eq!(create(&client, "b").await, Ok(()));
+    assert_eq!(refusal_code(console, &restore).await, RefusalCode::Changed);
+    check_secrets(console, &executed.audit_id).await;
+}
+
+async fn check_secrets(console: &Console, audit_id: &str) {
+    assert!(!console.log().contains(PASSWORD));
+    for address in ["/audit?limit=100", &format!("/audit/{audit_id}"), "/audit/export?format=ndjson"] {
+        let text = console.get(address).await.text;
+        assert!(
+            text.contains("set_acl") && !text.contains(PASSWORD) && !text.contains(HASH),
+            "{address}: {text}"
+        );
+    }
+    for file in ["audit.db", "audit.db-wal"] {
+        let bytes = std::fs::read(console.data_dir().join(file)).unwrap_or_default();
+        assert!(!String::from_utf8_lossy(&bytes).contains(PASSWORD), "{file}");
+    }
+}
+
+/// Replaces the ACLs of a znode and of everything below it.
+async fn set_acls(console: &Console, path: &str, acl: &[AclEntry]) -> BulkRequest {
+    let node = console.wait_for_znode(path).await;
+    let action = BulkAction::SetAcl { acl_version: node.stat.aversion, acl: acl.to_vec() };
+    BulkRequest { action, select: Selection::Tree(SelectedTree { tree: node_target(&node) }) }
+}
+
+/// Starts a bulk job and waits for its end.
+async fn run_bulk(console: &Console, request: &BulkRequest, key: &str) -> BulkProgress {
+    let plan = console.plan_bulk(request).await.unwrap();
+    console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, key)).await.unwrap();
+    console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await
+}
+
+/// How many znodes at or below a path have an entry for a user.
+async fn count_user_acls(client: &Client, path: &str) -> usize {
+    let mut count = 0;
+    for path in zookeeper::walk(client, path).await.into_keys() {
+        let acl = client.get_acl(&path).await.unwrap().0;
+        count += usize::from(acl.iter().any(|acl| acl.auth_id().scheme() == "digest"));
+    }
+    count
+}
+
+#[tokio::test]
+async fn acls_of_subtree_are_replaced_and_restored() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (client, console) = (fixture.client().await, &fixture.console);
+    // The job needs two batches, of 1,000 and 51 znodes.
+    zookeeper::create_children(&client, "/app/tree", "node", 1_050, b"data").await;
+    let acl = [entry("world", "anyone", 17), entry("password", &format!("ana:{PASSWORD}"), 31)];
+    let request = set_acls(console, "/app/tree", &acl).await;
+    let plan = eventually("the whole subtree is mirrored", TIMEOUT, async || {
+        match console.plan_bulk(&request).await {
+            Ok(plan) if plan.count == 1_051 => Ok(plan),
+            other => Err(other.map(|plan| plan.count)),
+        }
+    })
+    .await;
+    let text = serde_json::to_string(&plan).unwrap();
+    assert!(!text.contains(PASSWORD) && !text.contains(HASH), "{text}");
+    let lockout = set_acls(console, "/app/tree", &[entry("world", "anyone", 15)]).await;
+    assert_eq!(console.plan_bulk(&lockout).await.unwrap_err().code, RefusalCode::NotAllowed);
+
+    // Another client replaces one ACL after the plan, and one at the last moment. The job is stopped in its first batch.
+    let others = [
+        Acl::new(Permission::ALL, AuthId::anyone()),
+        Acl::new(Permission::READ, AuthId::new("ip", "10.0.0.7")),
+    ];
+    let changed = ["/app/tree/node001048", "/app/tree/node001049"];
+    client.set_acl(changed[0], &others, None).await.unwrap();
+    console.arm_failpoint("read_again", 1);
+    console.start_bulk(&plan.digest, &confirmation("1051", "stopped")).await.unwrap();
+    console.wait_for_failpoint().await;
+    client.set_acl(changed[1], &others, None).await.unwrap();
+    let stopping = console.post(&format!("/clusters/{CLUSTER}/bulk/{}/stop", plan.digest), &json!({})).await;
+    assert_eq!(stopping.status, 200, "{}", stopping.text);
+    console.disarm_failpoint();
+    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((ended.state, ended.done, ended.left), (BulkState::Stopped, 998, 51), "{:?}", ended.because);
+    assert_eq!((ended.changed, ended.failed), (2, 0));
+    assert_eq!(count_user_acls(&client, "/app/tree").await, 998);
+    check_secrets(console, ended.results.iter().find_map(|result| result.audit_id.as_deref()).unwrap()).await;
+
+    let select = Selection::Job(SelectedJob { job: plan.digest });
+    let restored =
+        run_bulk(console, &BulkRequest { action: BulkAction::Restore {}, select }, "restore").await;
+    assert_eq!((restored.state, restored.done), (BulkState::Done, 1), "{:?}", restored.results);
+    assert_eq!(count_user_acls(&client, "/app/tree").await, 0);
+    for path in changed {
+        assert_eq!(client.get_acl(path).await.unwrap().0, others, "{path} was not changed by the job");
+    }
+
+    let request = set_acls(console, "/app/tree", &acl).await;
+    let complete = run_bulk(console, &request, "complete").await;
+    assert_eq!((complete.state, complete.done), (BulkState::Done, 1_051), "{:?}", complete.because);
+    assert_eq!(count_user_acls(&client, "/app/tree").await, 1_051);
+    let stale = console.plan_bulk(&request).await.unwrap_err();
+    assert_eq!(stale.code, RefusalCode::Changed, "the ACL of the top znode has another version");
+}
+
+/// There is no commit marker. The version of the ACL shows the outcome.
+#[tokio::test]
+async fn interrupted_change_gets_an_outcome() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    let acl = [entry("world", "anyone", 31), entry("ip", "10.0.0.7", 1)];
+    for (point, outcome, entries) in [("read_again", "refused", 1), ("committed", "done", 2)] {
+        let path = format!("/interrupted/{point}");
+        zookeeper::put(&client, &path, b"").await;
+        let console = &mut fixture.console;
+        let action = set_acl(console, &path, &acl).await;
+        let plan = wait_for_plan(console, &action).await;
+        console.arm_failpoint(point, 1);
+        let address = format!("/clusters/{CLUSTER}/plans/{}/execute", plan.digest);
+        let request = console.request("POST", &address).headers(console.site_headers());
+        let request = request.json(&confirmation(&plan.confirm.expected, point));
+        // A killed console never replies.
+        tokio::spawn(async move { drop(request.send().await) });
+        console.wait_for_failpoint().await;
+        console.crash().await;
+        console.wait_until_live(TIMEOUT).await;
+        let found = eventually("the outcome is known", TIMEOUT, async || {
+            let items = console.audit().await.items;
+            let mut lines = items.iter().filter(|line| line.path.as_deref() == Some(&path));
+            lines.find_map(|line| line.outcome.clone()).ok_or(())
+        })
+        .await;
+        assert_eq!(found, outcome);
+        assert_eq!(client.get_acl(&path).await.unwrap().0.len(), entries, "{point}");
+    }
+}

@@ -1,0 +1,252 @@
+//! Actions on locks and queues of real clients.
+
+use std::time::Duration;
+
+use harness::proxy::Proxy;
+use harness::{Console, Fixture, ObjectState, TIMEOUT, confirmation, eventually, zookeeper};
+use serde_json::json;
+use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::api::{AuditPhase, ExecuteRequest, LockBody};
+use zooscope_protocol::{Outcome, RefusalCode, ZnodePath, Zxid};
+
+use crate::lock_fixture::{matching_lock, release_action};
+use crate::queue_fixture::requeue_action;
+
+async fn wait_for_lock(console: &Console, path: &str, blocked: u32) -> LockBody {
+    eventually(&format!("{path} is held and {blocked} wait"), TIMEOUT, async || {
+        match console.lock(path).await {
+            Some(lock) if lock.lock.held_by > 0 && lock.lock.blocked == blocked => Ok(lock),
+            other => Err(other),
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn stale_or_unconfirmed_plan_is_refused() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let console = &fixture.console;
+    for name in ["a", "b"] {
+        kazoo.create_client(name, "Lock", "/r/lock", json!({})).await;
+    }
+    kazoo.hold("a").await;
+    kazoo.start_acquiring("b").await;
+    let lock = wait_for_lock(console, "/r/lock", 1).await.lock;
+    let (holder, waiter) = (&lock.holders[0], &lock.waiters[0]);
+
+    let mut other = holder.clone();
+    other.czxid = Zxid(1);
+    let refused = |action| async move { console.plan(&action).await.unwrap_err() };
+    let problem = refused(release_action(&other)).await;
+    assert_eq!((problem.status, problem.code), (409, RefusalCode::Changed));
+    assert_eq!(refused(release_action(waiter)).await.code, RefusalCode::NotHolder);
+    other.path = ZnodePath::parse("/nowhere").unwrap();
+    assert_eq!(refused(release_action(&other)).await.code, RefusalCode::Changed);
+
+    let plan = console.plan(&release_action(holder)).await.unwrap();
+    let with = |change: fn(&mut ExecuteRequest)| {
+        let mut execute = confirmation(&plan.confirm.expected, "refused");
+        change(&mut execute);
+        let digest = plan.digest.clone();
+        async move { console.execute(&digest, &execute).await.unwrap_err().code }
+    };
+    assert_eq!(with(|execute| execute.confirm = "00000000".into()).await, RefusalCode::NotConfirmed);
+    assert_eq!(with(|execute| execute.confirm.clear()).await, RefusalCode::NotConfirmed);
+    assert_eq!(with(|execute| execute.reason = "  ".into()).await, RefusalCode::NoReason);
+    assert_eq!(with(|execute| execute.idempotency_key = "no/slash".into()).await, RefusalCode::BadRequest);
+    let unknown =
+        console.execute(&"0".repeat(64), &confirmation(&plan.confirm.expected, "x")).await.unwrap_err();
+    assert_eq!((unknown.status, unknown.code), (404, RefusalCode::UnknownPlan));
+    assert_eq!(console.audit().await.items, [], "no action was started");
+
+    // The holder releases during the review.
+    kazoo.release("a").await.unwrap();
+    kazoo.wait_for_state("b", ObjectState::Holding).await;
+    matching_lock(console, &kazoo, "/r/lock").await;
+    let late = console.execute_plan(&plan, "late").await.unwrap_err();
+    assert_eq!((late.status, late.code), (409, RefusalCode::Changed));
+    assert_eq!(kazoo.report().await.get("b").unwrap().state, ObjectState::Holding);
+}
+
+#[tokio::test]
+async fn repeated_execution_returns_first_outcome() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let console = &fixture.console;
+    for name in ["a", "b", "c"] {
+        kazoo.create_client(name, "Lock", "/once/lock", json!({})).await;
+        kazoo.start_acquiring(name).await;
+    }
+    let lock = wait_for_lock(console, "/once/lock", 2).await.lock;
+    let plan = console.plan(&release_action(&lock.holders[0])).await.unwrap();
+    let request = confirmation(&plan.confirm.expected, "once");
+    let first = console.execute(&plan.digest, &request).await.unwrap();
+    let again = console.execute(&plan.digest, &request).await.unwrap();
+    assert_eq!(first, again);
+    wait_for_lock(console, "/once/lock", 1).await;
+
+    let audit = console.audit().await.items;
+    let [outcome, intent] = audit.as_slice() else { panic!("{audit:#?}") };
+    assert_eq!((intent.phase, outcome.phase), (AuditPhase::Intent, AuditPhase::Outcome));
+    assert_eq!((&intent.audit_id, &outcome.audit_id), (&first.audit_id, &first.audit_id));
+    assert_eq!(intent.plan, Some(serde_json::to_value(&plan).unwrap()));
+    assert_eq!(
+        (intent.reason.as_deref(), outcome.outcome.as_deref()),
+        (Some("requested by a test"), Some("done"))
+    );
+    let client = fixture.client().await;
+    let (marker, _) = client.get_data(&format!("/zooscope/ops/{}", first.audit_id)).await.unwrap();
+    assert_eq!(marker, b"committed");
+}
+
+#[tokio::test]
+async fn requeued_item_keeps_data_and_moves_to_tail() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let client = fixture.client().await;
+    let console = &fixture.console;
+    kazoo.connect_client("p").await;
+    for (object, kind, path, items) in
+        [("q", "Queue", "/q/plain", "/q/plain"), ("lq", "LockingQueue", "/q/locking", "/q/locking/entries")]
+    {
+        kazoo.create("p", object, kind, path, json!({})).await;
+        for data in ["one", "two", "three"] {
+            kazoo.put(object, data).await;
+        }
+        zookeeper::wait_for_children(&client, items, 3).await;
+        let item = &console.wait_for_items(path, 3).await[0];
+        let (data, stat) = client.get_data(item.path.as_str()).await.unwrap();
+        assert_eq!(stat.czxid, item.czxid.0);
+        let (_, executed) = console.execute_action(&requeue_action(item)).await;
+        let created = executed.created.unwrap();
+        assert!(client.check_stat(item.path.as_str()).await.unwrap().is_none(), "the old znode is deleted");
+        assert_eq!(client.get_data(created.as_str()).await.unwrap().0, data, "the same data");
+        assert_eq!(created.name().len(), item.name.len(), "the name has the same length");
+        // On a busy machine, the response is sent before the mirror shows the result.
+        eventually("it is the last of three items", TIMEOUT, async || {
+            let paths: Vec<_> = console.items(path).await.into_iter().map(|item| item.path).collect();
+            if paths.len() == 3 && paths.last() == Some(&created) { Ok(()) } else { Err(paths) }
+        })
+        .await;
+        assert_eq!(kazoo.take(object).await, "two", "the next item is first");
+    }
+
+    let taken = eventually("the item is shown as taken", TIMEOUT, async || {
+        let items = console.items("/q/locking").await;
+        items.into_iter().find(|item| item.taken_by.is_some()).ok_or(())
+    })
+    .await;
+    let problem = console.plan(&requeue_action(&taken)).await.unwrap_err();
+    assert_eq!((problem.status, problem.code), (409, RefusalCode::Taken));
+    assert!(kazoo.finish("lq").await);
+}
+
+#[tokio::test]
+async fn item_taken_after_planning_is_not_moved() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let console = &fixture.console;
+    kazoo.create_client("lq", "LockingQueue", "/race/queue", json!({})).await;
+    kazoo.put("lq", "only").await;
+    let items = console.wait_for_items("/race/queue", 1).await;
+    let plan = console.plan(&requeue_action(&items[0])).await.unwrap();
+    assert_eq!(kazoo.take("lq").await, "only");
+    // Either the mirror or the transaction notices it.
+    let taken = match console.execute_plan(&plan, "race").await {
+        Ok(executed) => {
+            assert_eq!(executed.outcome, Outcome::Refused);
+            executed.refusal.unwrap().code
+        }
+        Err(problem) => problem.code,
+    };
+    assert_eq!(taken, RefusalCode::Taken);
+    assert!(kazoo.finish("lq").await);
+}
+
+#[tokio::test]
+async fn requeued_curator_item_keeps_framing() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(curator) = fixture.curator().await else { return };
+    let client = fixture.client().await;
+    curator.create_client("q", "DistributedQueue", "/cq", json!({})).await;
+    for data in ["one", "two"] {
+        curator.put("q", data).await;
+    }
+    let item = fixture.console.wait_for_items("/cq", 2).await.remove(0);
+    let (data, _) = client.get_data(item.path.as_str()).await.unwrap();
+    let (_, executed) = fixture.console.execute_action(&requeue_action(&item)).await;
+    assert_eq!(client.get_data(executed.created.unwrap().as_str()).await.unwrap().0, data);
+    curator.create_client("consumer", "DistributedQueue", "/cq", json!({"consumes": true})).await;
+    for expected in ["two", "one"] {
+        assert_eq!(curator.take("consumer").await, expected);
+    }
+}
+
+#[tokio::test]
+async fn lost_reply_is_resolved_by_marker() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let client = fixture.client().await;
+    let proxy = Proxy::start(&fixture.zookeeper.connect()).await;
+    let console = Console::start_live(&proxy.connect()).await;
+    kazoo.create_client("q", "Queue", "/lost", json!({})).await;
+    for round in 0..6_u64 {
+        kazoo.put("q", &format!("item {round}")).await;
+        zookeeper::wait_for_children(&client, "/lost", usize::try_from(round + 1).unwrap()).await;
+        let item = console.wait_for_items("/lost", usize::try_from(round + 1).unwrap()).await.remove(0);
+        console.wait_until_live(TIMEOUT).await;
+        let plan = console.plan(&requeue_action(&item)).await.unwrap();
+        let key = format!("lost-{round}");
+        let executing = console.execute_plan(&plan, &key);
+        // At different moments of the execution.
+        let cutting = async {
+            tokio::time::sleep(Duration::from_millis(round * 3)).await;
+            proxy.lose_next_reply();
+        };
+        let (answer, ()) = tokio::join!(executing, cutting);
+        let exists = client.check_stat(item.path.as_str()).await.unwrap().is_some();
+        match answer {
+            Ok(ExecutionResult { outcome: Outcome::Done, .. }) => {
+                assert!(!exists, "round {round}: the item was moved");
+            }
+            Ok(ExecutionResult { outcome: Outcome::Refused, .. }) | Err(_) => {
+                assert!(exists, "round {round}: the item was not moved");
+            }
+            Ok(unknown) => panic!("round {round}: the outcome is known: {unknown:?}"),
+        }
+        zookeeper::wait_for_children(&client, "/lost", usize::try_from(round + 1).unwrap()).await;
+        console.wait_until_live(TIMEOUT).await;
+    }
+    let audit = console.audit().await.items;
+    let open = |id: &str| !audit.iter().any(|line| line.audit_id == id && line.phase == AuditPhase::Outcome);
+    assert!(audit.iter().all(|line| !open(&line.audit_id)), "every intent has an outcome");
+}
+
+#[tokio::test]
+async fn read_only_or_stale_console_refuses_actions() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    kazoo.create_client("a", "Lock", "/ro/lock", json!({})).await;
+    kazoo.hold("a").await;
+    let lock = wait_for_lock(&fixture.console, "/ro/lock", 0).await.lock;
+    let action = release_action(&lock.holders[0]);
+    let read_only =
+        Console::start_with(&[&format!("test={}", fixture.zookeeper.connect())], &["--read-only"]).await;
+    read_only.wait_until_live(Duration::from_secs(20)).await;
+    let problem = read_only.plan(&action).await.unwrap_err();
+    assert_eq!((problem.status, problem.code), (403, RefusalCode::ReadOnly));
+
+    let plan = fixture.console.plan(&action).await.unwrap();
+    fixture.zookeeper.pause().unwrap();
+    eventually("the console is stale", Duration::from_secs(10), async || {
+        match fixture.console.plan(&action).await {
+            Err(problem) if problem.code == RefusalCode::NotLive => Ok(()),
+            other => Err(other),
+        }
+    })
+    .await;
+    let problem = fixture.console.execute_plan(&plan, "stale").await.unwrap_err();
+    assert_eq!((problem.status, problem.code), (503, RefusalCode::NotLive));
+    fixture.zookeeper.resume().unwrap();
+}

@@ -1,0 +1,398 @@
+//! Invalid requests are refused with a stable code, and never harm the server.
+
+use std::time::{Duration, Instant};
+
+use harness::console::encode_query;
+use harness::stream::{StreamClient, try_open};
+use harness::{Console, Fixture, SharedFixture, TIMEOUT, User, eventually, zookeeper};
+use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
+use proptest::test_runner::TestRunner;
+use serde_json::{Value, json};
+use tokio_tungstenite::tungstenite::Message;
+use zooscope_protocol::codec::Codec;
+use zooscope_protocol::replica::Received;
+use zooscope_protocol::{ClientFrame, Node, RefusalCode, View, ZnodePath};
+
+static FIXTURE: SharedFixture = SharedFixture::new();
+
+async fn assert_unharmed(console: &Console) {
+    assert_eq!(console.get("/clusters").await.status, 200);
+    assert!(!console.log().contains("panicked"), "{}", console.log());
+}
+
+#[tokio::test]
+async fn invalid_urls_are_refused_with_codes() {
+    let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
+    let long = format!("/clusters/test/node?path=/{}", "a".repeat(60_000));
+    for (path, status, code) in [
+        ("/nowhere", 404, RefusalCode::NotFound),
+        ("/clusters/nobody/locks", 404, RefusalCode::UnknownCluster),
+        ("/clusters/nobody/stream", 404, RefusalCode::UnknownCluster),
+        ("/clusters/test/children?path=app", 400, RefusalCode::BadPath),
+        ("/clusters/test/children?path=", 400, RefusalCode::BadPath),
+        ("/clusters/test/children?path=/a/../b", 400, RefusalCode::BadPath),
+        ("/clusters/test/children?path=/a//b", 400, RefusalCode::BadPath),
+        ("/clusters/test/children?path=/a%00b", 400, RefusalCode::BadPath),
+        ("/clusters/test/children?path=/%ff", 400, RefusalCode::BadPath),
+        ("/clusters/test/children", 400, RefusalCode::BadRequest),
+        ("/clusters/test/children?path=/&limit=0", 400, RefusalCode::BadRequest),
+        ("/clusters/test/children?path=/&limit=-1", 400, RefusalCode::BadRequest),
+        ("/clusters/test/children?path=/&limit=99999999999999999999", 400, RefusalCode::BadRequest),
+        ("/clusters/test/children?path=/nowhere", 404, RefusalCode::NoNode),
+        ("/clusters/test/node?path=/nowhere", 404, RefusalCode::NoNode),
+        ("/clusters/test/node/data?path=/nowhere", 404, RefusalCode::NoNode),
+        ("/clusters/test/export?path=/nowhere", 404, RefusalCode::NoNode),
+        ("/clusters/test/locks/at?path=/", 404, RefusalCode::NoLock),
+        ("/clusters/test/queues/at?path=/", 404, RefusalCode::NoQueue),
+        ("/clusters/test/queues/items?path=/", 404, RefusalCode::NoQueue),
+        ("/clusters/test/locks?sort=sideways", 400, RefusalCode::BadRequest),
+        ("/clusters/test/locks?unknown=1", 400, RefusalCode::BadRequest),
+        ("/clusters/test/search", 400, RefusalCode::BadRequest),
+        ("/clusters/test/search?q=x&after=x", 400, RefusalCode::BadPath),
+        ("/clusters/test/events?after=never", 400, RefusalCode::BadRequest),
+        ("/clusters/test/history/contention?from=yesterday", 400, RefusalCode::BadRequest),
+        (
+            "/clusters/test/history/contention?from=2026-01-02T00:00:00Z&to=2026-01-01T00:00:00Z",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        ("/clusters/test/incidents?path=locks", 400, RefusalCode::BadPath),
+        ("/clusters/test/incidents/0", 404, RefusalCode::NotFound),
+        ("/clusters/test/incidents/first", 404, RefusalCode::NotFound),
+        ("/clusters/test/locks?at=2001-01-31T12:00:00Z", 404, RefusalCode::BeforeHistory),
+        ("/clusters/test/locks?at=9001-01-31T12:00:00Z", 400, RefusalCode::BadRequest),
+        ("/clusters/test/waits?at=yesterday", 400, RefusalCode::BadRequest),
+        ("/clusters/test/history/step?to=next", 400, RefusalCode::BadRequest),
+        ("/clusters/test/history/lock?path=/nowhere", 404, RefusalCode::NoLock),
+        (
+            "/clusters/test/history/lock?path=/&to=9001-01-31T12:00:00Z&from=9001-01-31T12:00:00Z",
+            400,
+            RefusalCode::BadRequest,
+        ),
+        ("/clusters/test/stream", 400, RefusalCode::BadRequest),
+    ] {
+        let reply = console.get(path).await;
+        // Invalid UTF-8 is replaced while the query is decoded, and the replacement character is invalid in a path.
+        assert_eq!((reply.status, reply.problem().code), (status, code), "{path}: {}", reply.text);
+    }
+    let reply = console.get(&long).await;
+    assert!((400..500).contains(&reply.status), "{}", reply.status);
+    assert_unharmed(console).await;
+}
+
+#[tokio::test]
+async fn invalid_bodies_are_refused_with_codes() {
+    let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
+    let plans = "/clusters/test/plans";
+    let send = async |body: Vec<u8>, kind: &str| {
+        let request = console.request("POST", plans).headers(console.site_headers());
+        console.send(request.header("content-type", kind).body(body)).await
+    };
+    let with = |key: &str, value: Value| {
+        let mut action = json!({"type": "release", "path": "/a", "czxid": "1", "version": 0});
+        action[key] = value;
+        action.to_string().into_bytes()
+    };
+    for (body, status, code) in [
+        (b"{".to_vec(), 400, RefusalCode::BadBody),
+        (b"".to_vec(), 400, RefusalCode::BadBody),
+        (b"null".to_vec(), 400, RefusalCode::BadBody),
+        (b"[1,2]".to_vec(), 400, RefusalCode::BadBody),
+        (b"\xff\xfe".to_vec(), 400, RefusalCode::BadBody),
+        (with("type", json!("explode")), 400, RefusalCode::BadBody),
+        (with("path", json!("a")), 400, RefusalCode::BadBody),
+        (with("path", json!("/a/../b")), 400, RefusalCode::BadBody),
+        (with("path", json!("/a\u{0}b")), 400, RefusalCode::BadBody),
+        (with("czxid", json!(1)), 400, RefusalCode::BadBody),
+        (with("version", json!("0")), 400, RefusalCode::BadBody),
+        (with("session", json!("12")), 400, RefusalCode::BadBody),
+        (with("more", json!(1)), 400, RefusalCode::BadBody),
+        (with("path", json!("/nowhere")), 409, RefusalCode::Changed),
+        (vec![b'['; 1_000_000], 400, RefusalCode::BadBody),
+        (vec![b'a'; 5 * 1024 * 1024], 413, RefusalCode::TooLarge),
+    ] {
+        let reply = send(body.clone(), "application/json").await;
+        let shown = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
+        assert_eq!((reply.status, reply.problem().code), (status, code), "{shown}: {}", reply.text);
+    }
+    let reply = send(with("czxid", json!("1")), "text/plain").await;
+    assert_eq!((reply.status, reply.problem().code), (415, RefusalCode::BadMediaType));
+    let reply = console.send(console.request("PUT", plans).headers(console.site_headers())).await;
+    assert_eq!((reply.status, reply.problem().code), (405, RefusalCode::BadMethod));
+    assert_unharmed(console).await;
+}
+
+#[tokio::test]
+async fn cross_origin_requests_are_refused() {
+    let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
+    let body = json!({"type": "release", "path": "/a", "czxid": "1", "version": 0});
+    let post = |headers: &[(&str, &str)]| {
+        let request = console.request("POST", "/clusters/test/plans").json(&body);
+        headers.iter().fold(request, |request, (name, value)| request.header(*name, *value))
+    };
+    let origin = console.url("");
+    let foreign = |request| async move {
+        let reply = console.send(request).await;
+        assert_eq!((reply.status, reply.problem().code), (403, RefusalCode::ForeignRequest));
+    };
+    foreign(post(&[])).await;
+    foreign(post(&[("x-zooscope", "1")])).await;
+    foreign(post(&[("origin", &origin)])).await;
+    foreign(post(&[("origin", "http://evil.example"), ("x-zooscope", "1")])).await;
+    foreign(post(&[("origin", "null"), ("x-zooscope", "1")])).await;
+    foreign(post(&[("origin", &origin), ("x-zooscope", "1"), ("sec-fetch-site", "cross-site")])).await;
+    for host in ["evil.example", "127.0.0.1.evil.example:80"] {
+        let reply = console.send(console.request("GET", "/clusters").header("host", host)).await;
+        assert_eq!((reply.status, reply.problem().code), (421, RefusalCode::ForeignHost), "{host}");
+    }
+    for wrong in [None, Some("http://evil.example"), Some("null")] {
+        let subprotocol = Codec::Json.subprotocol();
+        assert!(try_open(console, subprotocol, wrong).await.is_err(), "{wrong:?}");
+    }
+    let page = console.send(console.request("GET", "/../../c/test/locks")).await;
+    assert!(page.headers["content-security-policy"].to_str().unwrap().starts_with("default-src 'none'"));
+    assert_unharmed(console).await;
+}
+
+#[tokio::test]
+async fn invalid_frame_keeps_stream_open() {
+    let Some(Fixture { console, zookeeper }) = FIXTURE.get().await else { return };
+    let client = zookeeper::client(&zookeeper.connect()).await;
+    zookeeper::put(&client, "/there", b"").await;
+    for codec in Codec::ALL {
+        let mut stream = StreamClient::open_with_codec(console, codec).await;
+        let texts = [
+            "",
+            "{",
+            "null",
+            r#"{"explode":{}}"#,
+            r#"{"subscribe":{"id":1}}"#,
+            r#"{"subscribe":{"id":1,"cluster":"test","view":{"node":{"path":"a"}}}}"#,
+            r#"{"subscribe":{"id":1,"cluster":"test","view":{"journal":{"path":null,"limit":0}}}}"#,
+        ];
+        for text in texts {
+            stream.send_raw(Message::Text(text.into())).await;
+            expect_refusal(&mut stream, RefusalCode::BadFrame).await;
+        }
+        for bytes in [vec![], vec![0xff; 64], vec![9; 4]] {
+            stream.send_raw(Message::Binary(bytes.into())).await;
+            expect_refusal(&mut stream, RefusalCode::BadFrame).await;
+        }
+        let id = stream.subscribe(View::Overview).await;
+        stream.wait_for(id, TIMEOUT, "the stream continues", |_| true).await;
+        let unknown = ClientFrame::Subscribe { id, cluster: "nobody".into(), view: View::Overview, at: None };
+        stream.send(&unknown).await;
+        expect_refusal(&mut stream, RefusalCode::UnknownCluster).await;
+    }
+    assert_unharmed(console).await;
+}
+
+async fn expect_refusal(stream: &mut StreamClient, expected: RefusalCode) {
+    loop {
+        if let Received::Refused { code, .. } = stream.next().await {
+            assert_eq!(code, expected);
+            return;
+        }
+    }
+}
+
+/// URL, name and maximum.
+const NUMBER_PARAMETERS: [(&str, &str, u64); 18] = [
+    ("/clusters/test/locks?", "limit", 10_000),
+    ("/clusters/test/queues?", "limit", 10_000),
+    ("/clusters/test/queues/items?path=/&", "limit", 10_000),
+    ("/clusters/test/children?path=/&", "limit", 10_000),
+    ("/clusters/test/node?path=/&", "bytes", 1_048_576),
+    ("/clusters/test/search?q=x&", "limit", 10_000),
+    ("/clusters/test/sessions?", "limit", 10_000),
+    ("/clusters/test/findings?", "limit", 10_000),
+    ("/clusters/test/history/lock?path=/&", "limit", 10_000),
+    ("/clusters/test/events?", "limit", 10_000),
+    ("/clusters/test/events?", "after", u64::MAX),
+    ("/clusters/test/history/contention?", "limit", 10_000),
+    ("/clusters/test/incidents?", "limit", 10_000),
+    ("/clusters/test/incidents?", "before", u64::MAX),
+    ("/audit?", "limit", 10_000),
+    ("/audit?", "after", u64::MAX),
+    ("/clusters/test/bulk/x?", "after", u32::MAX as u64),
+    ("/clusters/test/bulk/x?", "limit", 10_000),
+];
+/// URL and name of parameters with a fixed set of words.
+const WORD_PARAMETERS: [(&str, &str); 13] = [
+    ("/clusters/test/export?path=/&", "acl"),
+    ("/clusters/test/locks?", "sort"),
+    ("/clusters/test/queues?", "sort"),
+    ("/clusters/test/children?path=/&", "sort"),
+    ("/clusters/test/children?path=/&", "values"),
+    ("/clusters/test/search?q=x&", "all_data"),
+    ("/clusters/test/history/contention?", "by"),
+    ("/clusters/test/incidents?", "open"),
+    ("/clusters/test/history/step?at=2026-01-31T12:00:00Z&", "to"),
+    ("/clusters/test/findings?", "at"),
+    ("/audit?", "each"),
+    ("/audit?", "outcome"),
+    ("/audit/export?", "format"),
+];
+
+fn invalid_number(most: u64) -> impl Strategy<Value = String> {
+    let beyond = (u128::from(most) + 1)..=u128::MAX;
+    prop_oneof![
+        Just("-1".to_owned()),
+        Just("NaN".to_owned()),
+        Just("1e3".to_owned()),
+        Just("0x10".to_owned()),
+        Just("9223372036854775808999".to_owned()),
+        Just("1".repeat(50_000)),
+        beyond.prop_map(|number| number.to_string()),
+        (i64::MIN..0).prop_map(|number| number.to_string()),
+        "[^0-9+&#%]{1,40}".prop_map(String::from),
+        "[0-9]{1,4}[.,][0-9]{1,4}",
+    ]
+}
+
+fn sample<S: Strategy>(runner: &mut TestRunner, strategy: &S) -> S::Value {
+    strategy.new_tree(runner).expect("a value").current()
+}
+
+#[tokio::test]
+async fn invalid_parameters_are_refused_quickly() {
+    let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
+    let mut runner = TestRunner::deterministic();
+    let before = console.resident_kib();
+    let mut took = Vec::new();
+    let mut refused = async |address: String| {
+        let start = Instant::now();
+        let reply = console.get(&address).await;
+        took.push(start.elapsed());
+        let shown: String = address.chars().take(120).collect();
+        // A long value is refused with its header.
+        assert!(matches!(reply.status, 400 | 414 | 431), "{shown}: {} {}", reply.status, reply.text);
+        assert!(reply.text.len() < 8 * 1024, "{shown}: the value is not repeated completely");
+    };
+    for (address, name, most) in NUMBER_PARAMETERS {
+        for _ in 0..24 {
+            let value = sample(&mut runner, &invalid_number(most));
+            refused(format!("{address}{name}={}", encode_query(&value))).await;
+        }
+        if most < u64::MAX {
+            refused(format!("{address}{name}={}", most + 1)).await;
+        }
+        refused(format!("{address}{name}=1&{name}=2")).await;
+        refused(format!("{address}{name}=1&never={name}")).await;
+    }
+    for (address, name) in WORD_PARAMETERS {
+        for _ in 0..24 {
+            let value = sample(&mut runner, &"[^&#]{1,60}");
+            refused(format!("{address}{name}={}", encode_query(&format!("no-{value}")))).await;
+        }
+    }
+    took.sort();
+    assert!(took[took.len() / 2] < Duration::from_millis(250), "{:?}", took[took.len() / 2]);
+    if let (Some(before), Some(after)) = (before, console.resident_kib()) {
+        assert!(after < before + 32 * 1024, "{before} KiB before, {after} KiB after");
+    }
+    assert!(!console.log().contains("panicked"), "{}", console.log());
+}
+
+/// Spellings that some program could read as `/hidden/lock`.
+const PATH_SPELLINGS: [&str; 40] = [
+    "hidden/lock",
+    "//hidden/lock",
+    "/hidden//lock",
+    "/hidden/lock/",
+    "/hidden/lock//",
+    "/./hidden/lock",
+    "/hidden/./lock",
+    "/hidden/lock/.",
+    "/../hidden/lock",
+    "/x/../hidden/lock",
+    "/hidden/x/../lock",
+    "/hidden/lock/..",
+    "/%2e/hidden/lock",
+    "/%2e%2e/hidden/lock",
+    "/hidden%2flock",
+    "/hidden%2Flock",
+    "%2fhidden%2flock",
+    "/hidden%252flock",
+    "/hidden%5clock",
+    "\\hidden\\lock",
+    "/hidden\\lock",
+    "/hidden;/lock",
+    "/hidden/lock;x=1",
+    "/hidden..;/lock",
+    "/..;/hidden/lock",
+    "/hidden/lock%00",
+    "/hidden%00/lock",
+    "/hidden/lock%0a",
+    "/hidden/lock%0d%0a",
+    "/hidden/lock%7f",
+    "/hidden/lock%c0%af",
+    "/%c0%aehidden/lock",
+    "/hidden%c1%9clock",
+    "/hidden%e0%80%aflock",
+    "/HIDDEN/lock",
+    "/hidden/lock ",
+    " /hidden/lock",
+    "/hidden/lock?",
+    "/hidden/lock#",
+    "/hidden/lock%c2%a0",
+];
+
+#[tokio::test]
+async fn no_other_spelling_reveals_hidden_path() {
+    const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
+    let Some(fixture) = crate::auth::start_with_users(RULES).await else { return };
+    let client = fixture.client().await;
+    for path in ["/hidden/lock", "/hidde\u{301}n/lock", "/hidd\u{e9}n/lock"] {
+        zookeeper::put(&client, path, b"canary").await;
+    }
+    let [vic, bob] = User::sign_in_each(&fixture.console, ["vic", "bob"]).await;
+    let node = |text: &str| format!("/clusters/test/node?path={text}");
+    eventually("it is mirrored", TIMEOUT, async || bob.get(&node("/hidden/lock")).await.result::<Node>())
+        .await;
+    assert_eq!(vic.get(&node("/hidden/lock")).await.status, 404);
+    for other in PATH_SPELLINGS {
+        // Decoded once, and encoded twice for a proxy that decodes.
+        for text in [encode_once(other), encode_query(other)] {
+            for address in [
+                node(&text),
+                format!("/clusters/test/node/data?path={text}"),
+                format!("/clusters/test/children?path={text}"),
+                format!("/clusters/test/locks/at?path={text}"),
+                format!("/clusters/test/events?path={text}"),
+                format!("/clusters/test/may?path={text}"),
+            ] {
+                let reply = vic.get(&address).await;
+                let leaks = reply.text.contains("canary") || reply.text.contains("Y2FuYXJ5");
+                let returns_znode = address.contains("/node") && reply.status == 200;
+                assert!(!leaks && !returns_znode && reply.status != 500, "{address}: {}", reply.text);
+            }
+            let action = serde_json::json!({"type": "release", "path": other, "czxid": "1", "version": 0});
+            let reply = vic.post("/clusters/test/plans", &action).await;
+            let code = reply.problem().code;
+            assert!(matches!(code, RefusalCode::BadBody | RefusalCode::Forbidden), "{other}: {code:?}");
+        }
+    }
+    // The two Unicode forms of é are different znodes, like in ZooKeeper.
+    for open in ["/hidde\u{301}n/lock", "/hidd\u{e9}n/lock"] {
+        assert_eq!(vic.get(&node(&encode_query(open))).await.status, 200, "{open}");
+    }
+}
+
+/// Keeps existing percent-encodings.
+fn encode_once(text: &str) -> String {
+    encode_query(text).replace("%25", "%")
+}
+
+proptest! {
+    #[test]
+    fn parsed_path_is_canonical(text in "(/|\\PC|[./%;\\\\]){0,40}") {
+        if let Ok(path) = ZnodePath::parse(&text) {
+            prop_assert_eq!(path.as_str(), text.as_str());
+            prop_assert_eq!(ZnodePath::parse(path.as_str()), Ok(path.clone()));
+            let rebuilt = path.segments().try_fold(ZnodePath::root(), |path, name| path.child(name));
+            prop_assert_eq!(rebuilt, Ok(path));
+        }
+    }
+}

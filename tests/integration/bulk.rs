@@ -1,0 +1,278 @@
+//! One action on many items.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use harness::proxy::Proxy;
+use harness::{Console, Fixture, Peer, TIMEOUT, confirmation, eventually, zookeeper};
+use serde_json::json;
+use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
+use zooscope_protocol::bulk::{
+    BulkAction, BulkOutcome, BulkProgress, BulkRequest, BulkState, QueueFilter, SelectedItems, Selection,
+};
+use zooscope_protocol::{Outcome, RefusalCode, Target, ZnodePath, Zxid};
+
+use crate::queue_fixture::{child_names, count_items, create_items, requeue_action};
+
+const BULK_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// All items of a queue whose data contains a text.
+pub(crate) fn bulk_request(action: BulkAction, queue: &str, text: Option<&str>) -> BulkRequest {
+    let queue = ZnodePath::parse(queue).unwrap();
+    let select = Selection::Queue(QueueFilter { queue, q: text.map(str::to_owned), taken: None });
+    BulkRequest { action, select }
+}
+
+#[tokio::test]
+async fn bulk_skips_changed_items() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    create_items(&client, "/bulk/queue", "good", 60).await;
+    create_items(&client, "/bulk/queue", "poison", 130).await;
+    console.wait_for_items("/bulk/queue", 190).await;
+    let request = bulk_request(BulkAction::DeadLetter {}, "/bulk/queue", Some("POISON"));
+    let plan = console.plan_bulk(&request).await.unwrap();
+    assert_eq!((plan.count, plan.batches, plan.refused_count), (130, 3, 0));
+    assert_eq!(plan.confirm.expected, "130");
+    let wrong = console.start_bulk(&plan.digest, &confirmation("129", "k")).await.unwrap_err();
+    assert_eq!(wrong.code, RefusalCode::NotConfirmed);
+    // Two items are consumed during the review, and one is changed.
+    let mut poison = console.wait_for_items("/bulk/queue", 190).await;
+    poison.retain(|item| item.preview.0.starts_with(b"poison"));
+    for item in &poison[..2] {
+        client.delete(item.path.as_str(), None).await.unwrap();
+    }
+    client.set_data(poison[70].path.as_str(), b"changed", None).await.unwrap();
+
+    let begun = console.start_bulk(&plan.digest, &confirmation("130", "k")).await.unwrap();
+    assert_eq!(begun.count, 130);
+    let again = console.start_bulk(&plan.digest, &confirmation("130", "k")).await.unwrap();
+    assert_eq!(again.began, begun.began, "a repeated request starts nothing");
+    let other = console.start_bulk(&plan.digest, &confirmation("130", "other")).await.unwrap_err();
+    assert_eq!(other.code, RefusalCode::BadRequest);
+    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((ended.state, ended.done, ended.changed), (BulkState::Done, 127, 3), "{ended:?}");
+    assert_eq!((ended.failed, ended.left), (0, 0), "{ended:?}");
+    assert_eq!(ended.results.len(), 130);
+    let batches: BTreeSet<_> = ended.results.iter().filter_map(|result| result.audit_id.clone()).collect();
+    assert!(batches.len() >= 3, "each batch has its own audit entry");
+    for result in ended.results.iter().filter(|result| result.outcome == BulkOutcome::Done) {
+        assert!(result.created.as_ref().unwrap().as_str().starts_with("/bulk/queue-dead-letter/letter-"));
+    }
+    let all = count_items(&client, &["/bulk/queue", "/bulk/queue-dead-letter"]).await;
+    assert_eq!((all.len(), all.values().sum::<usize>()), (188, 188), "every item exists once");
+    let letters = console.wait_for_items("/bulk/queue-dead-letter", 127).await;
+    assert!(letters.iter().all(|item| item.dead_letter_origin.is_some()));
+
+    let replay = bulk_request(BulkAction::Replay {}, "/bulk/queue-dead-letter", None);
+    let plan = console.plan_bulk(&replay).await.unwrap();
+    console.start_bulk(&plan.digest, &confirmation("127", "back")).await.unwrap();
+    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((ended.done, ended.state), (127, BulkState::Done));
+    assert_eq!(count_items(&client, &["/bulk/queue"]).await.values().sum::<usize>(), 188);
+    let list: Vec<BulkProgress> = console.get_json("/clusters/test/bulk").await;
+    assert_eq!(list.len(), 2);
+}
+
+#[tokio::test]
+async fn bulk_checks_marked_items_and_can_be_stopped() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    create_items(&client, "/stop/queue", "item", 400).await;
+    let all = console.wait_for_items("/stop/queue", 400).await;
+    let mut targets: Vec<_> = all.iter().map(Target::from).collect();
+    targets[7].czxid = Zxid(1);
+    let select = |targets: &[_]| Selection::Items(SelectedItems { targets: targets.to_vec() });
+    let action = BulkAction::Requeue { priority: Some(7), not_before: None };
+    let request = BulkRequest { action: action.clone(), select: select(&targets) };
+    let plan = console.plan_bulk(&request).await.unwrap();
+    assert_eq!((plan.count, plan.refused_count), (399, 1));
+    assert_eq!((plan.refused[0].code, &plan.refused[0].path), (RefusalCode::Changed, &targets[7].path));
+    let twice = [targets[0].clone(), targets[0].clone()];
+    let problem = console.plan_bulk(&BulkRequest { action, select: select(&twice) }).await.unwrap_err();
+    assert_eq!(problem.code, RefusalCode::BadRequest);
+    let nothing = bulk_request(BulkAction::Delete {}, "/stop/queue", Some("nowhere"));
+    assert_eq!(console.plan_bulk(&nothing).await.unwrap_err().code, RefusalCode::BadRequest);
+
+    // The third batch is still running when the stop arrives.
+    console.arm_failpoint("batch", 3);
+    console.start_bulk(&plan.digest, &confirmation("399", "stop")).await.unwrap();
+    console.wait_for_failpoint().await;
+    let stopping = console.post(&format!("/clusters/test/bulk/{}/stop", plan.digest), &json!({})).await;
+    assert_eq!(stopping.status, 200, "{}", stopping.text);
+    console.disarm_failpoint();
+    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((ended.state, ended.done, ended.left), (BulkState::Stopped, 150, 249));
+    assert_eq!(count_items(&client, &["/stop/queue"]).await.len(), 400, "every item exists once");
+}
+
+/// Consumes items until the queue is empty, and returns their data. `work` is the time for each item.
+async fn consume_all(
+    fixture: &Fixture,
+    kazoo: &Peer,
+    queue: &str,
+    name: &str,
+    work: Duration,
+) -> Vec<String> {
+    let client = fixture.client().await;
+    kazoo.create_client(name, "LockingQueue", queue, json!({})).await;
+    let mut consumed = Vec::new();
+    loop {
+        match kazoo.take(name).await.as_str() {
+            Some(data) => {
+                consumed.push(data.to_owned());
+                tokio::time::sleep(work).await;
+                assert!(kazoo.finish(name).await, "{data}");
+            }
+            None if child_names(&client, &format!("{queue}/entries")).await.is_empty() => return consumed,
+            None => {}
+        }
+    }
+}
+
+fn assert_consumed_once(consumed: [Vec<String>; 3], count: usize) {
+    let mut consumed: Vec<String> = consumed.into_iter().flatten().collect();
+    consumed.sort();
+    let expected: BTreeSet<String> = (0..count).map(|number| format!("item {number}")).collect();
+    assert_eq!(consumed, expected.into_iter().collect::<Vec<_>>(), "every item is consumed once");
+}
+
+#[tokio::test]
+async fn bulk_skips_items_taken_by_consumers() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    create_items(&client, "/busy/queue/entries", "item", 300).await;
+    zookeeper::put(&client, "/busy/queue/taken", b"").await;
+    console.wait_for_items("/busy/queue", 300).await;
+    let requeue = BulkAction::Requeue { priority: None, not_before: None };
+    let plan = console.plan_bulk(&bulk_request(requeue, "/busy/queue", None)).await.unwrap();
+    let consume = |name| consume_all(&fixture, &kazoo, "/busy/queue", name, Duration::ZERO);
+    console.start_bulk(&plan.digest, &confirmation("300", "busy")).await.unwrap();
+    // Make sure that the bulk action and the consumers overlap.
+    eventually("some items are moved", BULK_TIMEOUT, async || {
+        let progress = console.bulk(&plan.digest).await;
+        if progress.done > 0 { Ok(()) } else { Err(progress.left) }
+    })
+    .await;
+    let moving = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT);
+    let (moved, first, second, third) = tokio::join!(moving, consume("a"), consume("b"), consume("c"));
+    assert_eq!((moved.failed, moved.unknown, moved.left), (0, 0, 0), "{:?}", moved.because);
+    assert!(moved.done > 0, "some items are moved: {moved:?}");
+    assert_consumed_once([first, second, third], 300);
+    let queue =
+        eventually("the queue is empty", TIMEOUT, async || match console.queue("/busy/queue").await {
+            Some(queue) if queue.queue.depth == 0 => Ok(queue),
+            other => Err(other),
+        })
+        .await;
+    assert_eq!(queue.queue.in_flight, Some(0));
+}
+
+#[tokio::test]
+async fn requeues_beside_consumers_lose_no_items() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    create_items(&client, "/total/queue/entries", "item", 80).await;
+    zookeeper::put(&client, "/total/queue/taken", b"").await;
+    console.wait_for_items("/total/queue", 80).await;
+    let consume = |name| consume_all(&fixture, &kazoo, "/total/queue", name, Duration::from_millis(20));
+    let requeue = async {
+        let (mut moved, mut round) = (0, 0);
+        loop {
+            let mut items = console.items("/total/queue").await;
+            if items.is_empty() {
+                break moved;
+            }
+            round += 1;
+            // Alternate between items that consumers take soon, and others.
+            let at = if round % 2 == 0 { round % 7 } else { items.len() / 2 };
+            let item = items.swap_remove(at.min(items.len() - 1));
+            let Ok(plan) = console.plan(&requeue_action(&item)).await else { continue };
+            let executed = console.execute_plan(&plan, &format!("total-{round}")).await;
+            moved += usize::from(executed.is_ok_and(|executed| executed.outcome == Outcome::Done));
+        }
+    };
+    let (moved, first, second, third) = tokio::join!(requeue, consume("a"), consume("b"), consume("c"));
+    assert!(moved > 3, "{moved} items were moved");
+    assert_consumed_once([first, second, third], 80);
+}
+
+#[tokio::test]
+async fn unknown_outcome_ends_bulk() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let proxy = Proxy::start(&fixture.zookeeper.connect()).await;
+    let console = Console::start_live(&proxy.connect()).await;
+    let client = fixture.client().await;
+    create_items(&client, "/unknown/queue", "item", 130).await;
+    console.wait_for_items("/unknown/queue", 130).await;
+    let request = bulk_request(BulkAction::DeadLetter {}, "/unknown/queue", None);
+    let plan = console.plan_bulk(&request).await.unwrap();
+    assert_eq!(plan.batches, 3);
+    // Stop the traffic before the second batch is sent.
+    console.arm_failpoint("read_again", 2);
+    console.start_bulk(&plan.digest, &confirmation("130", "unknown")).await.unwrap();
+    console.wait_for_failpoint().await;
+    proxy.stall();
+    console.disarm_failpoint();
+    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((ended.state, ended.done, ended.left), (BulkState::Broken, 50, 30), "{:?}", ended.because);
+    assert!(ended.because.unwrap().contains("is unknown"));
+    let unknown = ended.results.iter().filter(|result| result.outcome == BulkOutcome::Unknown).count();
+    assert_eq!(unknown, 50);
+    proxy.heal();
+    // The audit log learns the outcome later.
+    eventually("the audit log has all outcomes", BULK_TIMEOUT, async || {
+        let reply = console.get("/audit?each=action&outcome=open&limit=100").await;
+        let unknown = console.get("/audit?each=action&outcome=unknown&limit=100").await;
+        let none = |text: &str| text.contains("\"items\":[]");
+        if none(&reply.text) && none(&unknown.text) { Ok(()) } else { Err((reply.text, unknown.text)) }
+    })
+    .await;
+    let all = count_items(&client, &["/unknown/queue", "/unknown/queue-dead-letter"]).await;
+    assert_eq!((all.len(), all.values().sum::<usize>()), (130, 130));
+}
+
+#[tokio::test]
+async fn three_failures_in_a_row_end_bulk() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    // Items can be created here but not deleted.
+    let acls = [Acl::new(Permission::READ | Permission::CREATE, AuthId::anyone())];
+    zookeeper::put(&client, "/broken", b"").await;
+    let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
+    client.create("/broken/queue", b"", &mode).await.unwrap();
+    create_items(&client, "/broken/queue", "item", 10).await;
+    console.wait_for_items("/broken/queue", 10).await;
+    let request = bulk_request(BulkAction::Delete {}, "/broken/queue", None);
+    let plan = console.plan_bulk(&request).await.unwrap();
+    assert_eq!(plan.count, 10);
+    console.start_bulk(&plan.digest, &confirmation("10", "broken")).await.unwrap();
+    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((ended.state, ended.done), (BulkState::Broken, 0), "{ended:?}");
+    assert_eq!((ended.failed, ended.left), (3, 7), "{ended:?}");
+    assert!(ended.results.iter().all(|result| result.code == Some(RefusalCode::NoAuth)), "{ended:?}");
+    assert_eq!(count_items(&client, &["/broken/queue"]).await.len(), 10, "every item still exists");
+}
+
+#[tokio::test]
+async fn freeze_ends_running_bulk() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    create_items(&client, "/frozen/queue", "item", 120).await;
+    console.wait_for_items("/frozen/queue", 120).await;
+    let request = bulk_request(BulkAction::Delete {}, "/frozen/queue", None);
+    let plan = console.plan_bulk(&request).await.unwrap();
+    // The first batch is still running.
+    console.arm_failpoint("batch", 1);
+    console.start_bulk(&plan.digest, &confirmation("120", "frozen")).await.unwrap();
+    console.wait_for_failpoint().await;
+    let frozen = console.post("/freeze", &json!({"on": true, "reason": "an incident"})).await;
+    assert_eq!(frozen.status, 200, "{}", frozen.text);
+    console.disarm_failpoint();
+    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((ended.state, ended.done, ended.failed, ended.left), (BulkState::Broken, 50, 50, 20));
+    assert!(ended.because.unwrap().contains("an incident"));
+    assert_eq!(count_items(&client, &["/frozen/queue"]).await.len(), 70);
+}

@@ -1,0 +1,99 @@
+//! Many clients use many locks and queues at once. Afterwards the console agrees with the libraries.
+
+use std::time::{Duration, Instant};
+
+use harness::stream::StreamClient;
+use harness::{Fixture, Peer, wait};
+use serde_json::json;
+use zooscope_protocol::lock::{Lock, LockSort};
+use zooscope_protocol::{Content, View};
+
+use crate::lock_fixture::matching_lock;
+
+/// Name, kind and number of contenders.
+const LOCKS: [(&str, &str, usize); 4] =
+    [("mutex", "", 4), ("busy", "", 3), ("rw", "rw", 4), ("semaphore", "semaphore", 4)];
+
+/// Path, holders and waiters.
+fn summary(lock: &Lock) -> (String, u32, u32) {
+    (lock.path.to_string(), lock.held_by, lock.blocked)
+}
+
+async fn start_turns(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
+    let [mutex, read, write, semaphore] = kinds;
+    let mut paths = Vec::new();
+    for (name, kind, contenders) in LOCKS {
+        let path = format!("/churn/{}/{name}", peer.library);
+        for n in 0..contenders {
+            let object = format!("{path}#{n}");
+            let kind = match kind {
+                "rw" if n % 2 == 0 => read,
+                "rw" => write,
+                "semaphore" => semaphore,
+                _ => mutex,
+            };
+            peer.create_client(&object, kind, &path, json!({"leases": 2})).await;
+            let (hold, rest) = (7 + 5 * n, 3 + 2 * n);
+            peer.command(json!({"do": "turns", "object": object, "hold_ms": hold, "rest_ms": rest})).await;
+        }
+        paths.push(path);
+    }
+    paths
+}
+
+#[tokio::test]
+async fn console_matches_clients_after_churn() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (Some(kazoo), Some(curator)) = (fixture.kazoo().await, fixture.curator().await) else { return };
+    let kazoos = start_turns(&kazoo, ["Lock", "ReadLock", "WriteLock", "Semaphore"]).await;
+    let curators =
+        start_turns(&curator, ["InterProcessMutex", "ReadLock", "WriteLock", "InterProcessSemaphoreV2"])
+            .await;
+    kazoo.connect_client("producer").await;
+    kazoo.create("producer", "queue", "Queue", "/churn/queue", json!({})).await;
+    kazoo.create("producer", "locking", "LockingQueue", "/churn/locking", json!({})).await;
+
+    let mut stream = StreamClient::open(&fixture.console).await;
+    let view = View::Locks { query: "/churn".to_owned(), sort: LockSort::Path, limit: 100 };
+    let id = stream.subscribe(view).await;
+    let (start, limit) = (Instant::now(), wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60));
+    let mut puts = 0;
+    while start.elapsed() < limit {
+        for queue in ["queue", "locking"] {
+            kazoo.put(queue, &format!("item {puts}")).await;
+        }
+        if puts % 3 == 2 {
+            kazoo.take("queue").await;
+            kazoo.take("locking").await;
+            kazoo.finish("locking").await;
+        }
+        puts += 1;
+        let pause = tokio::time::Instant::now() + Duration::from_millis(50);
+        while tokio::time::timeout_at(pause, stream.next()).await.is_ok() {}
+    }
+    kazoo.command(json!({"do": "settle"})).await;
+    curator.command(json!({"do": "settle"})).await;
+
+    for path in &kazoos {
+        matching_lock(&fixture.console, &kazoo, path).await;
+    }
+    for path in &curators {
+        matching_lock(&fixture.console, &curator, path).await;
+    }
+    for (object, path) in [("queue", "/churn/queue"), ("locking", "/churn/locking")] {
+        let length = kazoo.command(json!({"do": "length", "object": object})).await["length"].as_u64();
+        let depth = fixture.console.queue(path).await.map(|body| u64::from(body.queue.depth));
+        assert_eq!(depth, length, "{path}");
+    }
+
+    let mut expected: Vec<_> = fixture.console.locks().await.iter().map(|body| summary(&body.lock)).collect();
+    expected.retain(|(path, ..)| path.starts_with("/churn"));
+    expected.sort();
+    stream
+        .wait_for(id, Duration::from_secs(5), "the stream matches the HTTP response", |content| {
+            matches!(content, Content::Locks(list) if list.rows.iter().map(summary).eq(expected.clone()))
+        })
+        .await;
+    let observer = fixture.client().await;
+    crate::mirror::assert_matches_tree(&fixture.console, &observer, "/churn", Duration::from_secs(5)).await;
+}

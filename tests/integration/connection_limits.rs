@@ -1,0 +1,127 @@
+//! Limits for connections.
+
+use std::time::{Duration, Instant};
+
+use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+async fn time_request(socket: &mut TcpStream) -> Duration {
+    let start = Instant::now();
+    socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+    let mut answer = vec![0; 4_096];
+    let length =
+        tokio::time::timeout(Duration::from_secs(5), socket.read(&mut answer)).await.unwrap().unwrap();
+    assert!(answer[..length].starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&answer[..length]));
+    start.elapsed()
+}
+
+/// A single request may be slow on a busy machine.
+async fn median_request_time(socket: &mut TcpStream) -> Duration {
+    let mut took = Vec::new();
+    for _ in 0..100 {
+        took.push(time_request(socket).await);
+    }
+    took.sort();
+    took[50]
+}
+
+#[tokio::test]
+async fn excess_connections_are_refused() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let toml = "[limits]\nsockets = 100\n";
+    let console = Console::start_with_config(&fixture.zookeeper.connect(), toml).await;
+    console.wait_until_live(TIMEOUT).await;
+    let mut healthy = TcpStream::connect(console.address()).await.unwrap();
+    let usual = median_request_time(&mut healthy).await;
+    let before = console.resident_kib();
+    // Use all connections.
+    let mut idle = Vec::new();
+    for number in 0..99 {
+        let mut socket = TcpStream::connect(console.address()).await.unwrap();
+        if number % 2 == 0 {
+            socket.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\nX: ").await.unwrap();
+        }
+        idle.push(socket);
+    }
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    let (mut reported, start) = (0, Instant::now());
+    for _ in 0..1_200 {
+        let mut socket = TcpStream::connect(console.address()).await.unwrap();
+        let mut answer = Vec::new();
+        tokio::time::timeout(Duration::from_secs(5), socket.read_to_end(&mut answer))
+            .await
+            .expect("it ends")
+            .ok();
+        let answer = String::from_utf8_lossy(&answer);
+        assert!(
+            answer.is_empty() || answer.starts_with("HTTP/1.1 503") && answer.contains("Retry-After"),
+            "{answer}"
+        );
+        reported += usize::from(!answer.is_empty());
+        // An idle connection would be closed after ten seconds.
+        time_request(&mut healthy).await;
+        if start.elapsed() > Duration::from_secs(6) {
+            break;
+        }
+    }
+    assert!(reported >= 20, "{reported} connections were refused with 503");
+    let now = median_request_time(&mut healthy).await;
+    assert!(now < usual * 2 + Duration::from_millis(50), "{usual:?} before, {now:?} now");
+    if let (Some(before), Some(after)) = (before, console.resident_kib()) {
+        assert!(after < before + 32 * 1024, "{before} KiB before, {after} KiB after");
+    }
+    // Idle connections are closed, which makes room for others.
+    eventually("new connections are accepted", Duration::from_secs(20), async || try_request(&console).await)
+        .await;
+    drop(idle);
+}
+
+/// The error contains the response.
+async fn try_request(console: &Console) -> Result<(), String> {
+    let mut socket = TcpStream::connect(console.address()).await.map_err(|error| error.to_string())?;
+    socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await.ok();
+    let mut answer = Vec::new();
+    socket.read_to_end(&mut answer).await.ok();
+    let answer = String::from_utf8_lossy(&answer).into_owned();
+    if answer.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(answer) }
+}
+
+/// Each response has almost a megabyte: more than the kernel buffers.
+const UNREAD_REQUESTS: usize = 12;
+
+async fn send_without_reading(console: &Console) -> TcpStream {
+    let mut socket = TcpStream::connect(console.address()).await.unwrap();
+    let request = "GET /api/v1/clusters/test/node?path=/large HTTP/1.1\r\nHost: localhost\r\n";
+    let requests =
+        format!("{request}\r\n").repeat(UNREAD_REQUESTS - 1) + request + "Connection: close\r\n\r\n";
+    // This fails if there are too many connections.
+    socket.write_all(requests.as_bytes()).await.ok();
+    socket
+}
+
+#[tokio::test]
+async fn client_that_stops_reading_is_disconnected() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/large", &vec![b'x'; 900_000]).await;
+    let console = Console::start_with_config(&fixture.zookeeper.connect(), "[limits]\nsockets = 10\n").await;
+    console.wait_until_live(TIMEOUT).await;
+    let mut slow = send_without_reading(&console).await;
+    let mut stalled = Vec::new();
+    for _ in 0..30 {
+        stalled.push(send_without_reading(&console).await);
+    }
+    assert!(try_request(&console).await.is_err(), "the stalled clients use all connections");
+    let mut received = Vec::new();
+    eventually("the stalled clients are disconnected", Duration::from_secs(60), async || {
+        let mut part = [0; 4_096];
+        let length = slow.read(&mut part).await.unwrap();
+        received.extend_from_slice(&part[..length]);
+        try_request(&console).await
+    })
+    .await;
+    slow.read_to_end(&mut received).await.expect("a slow client stays connected");
+    let responses = received.windows(15).filter(|text| text == b"HTTP/1.1 200 OK").count();
+    assert_eq!(responses, UNREAD_REQUESTS);
+}

@@ -1,0 +1,264 @@
+//! Kills the console or ZooKeeper at each step of an action. Every item must exist exactly once afterwards, or be restorable.
+//! `ZOOSCOPE_CRASHES` sets the number of rounds.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use harness::wait::env_count;
+use harness::zookeeper::{self, PERSISTENT};
+use harness::{Console, Fixture, confirmation, eventually};
+use zookeeper_client::{Client, Error};
+use zooscope_protocol::Action;
+use zooscope_protocol::action::Restore;
+use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::bulk::BulkAction;
+
+use crate::bulk::bulk_request;
+use crate::mirror::assert_matches_tree;
+use crate::queue_fixture::{child_names, count_items, create_items, dead_letter_action, requeue_action};
+use crate::znode_actions::{bulk_deletion, node_target, read_tree, restore_job};
+
+/// In the order of an execution. `on_its_way` kills while the transaction is being sent.
+const FAILPOINTS: [&str; 9] =
+    ["reviewed", "intent", "read", "prepared", "kept", "read_again", "committed", "concluded", "on_its_way"];
+const OPERATIONS: [Operation; 4] =
+    [Operation::Requeue, Operation::DeadLetter, Operation::Bulk, Operation::DeleteTree];
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Operation {
+    Requeue,
+    DeadLetter,
+    Bulk,
+    /// Another client writes into the subtree at the same time.
+    DeleteTree,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Victim {
+    Console,
+    ZooKeeper,
+}
+
+/// One of all combinations of operation, failpoint and victim.
+fn crash_case(round: u32) -> (Operation, &'static str, Victim) {
+    // This stride visits every combination before it repeats one.
+    let all = u32::try_from(OPERATIONS.len() * FAILPOINTS.len() * 2).unwrap();
+    let at = usize::try_from(round * 23 % all).unwrap();
+    let victim = if at % 2 == 0 { Victim::Console } else { Victim::ZooKeeper };
+    (OPERATIONS[at / 2 % OPERATIONS.len()], FAILPOINTS[at / 2 / OPERATIONS.len()], victim)
+}
+
+#[test]
+fn every_crash_case_occurs() {
+    let all: BTreeSet<String> = (0..72).map(|round| format!("{:?}", crash_case(round))).collect();
+    assert_eq!(all.len(), 72);
+    let points: BTreeSet<&str> = (0..25).map(|round| crash_case(round).1).collect();
+    assert_eq!(points.len(), FAILPOINTS.len(), "25 rounds cover every failpoint");
+}
+
+/// Returns the digest of a bulk action.
+async fn start_operation(console: &Console, operation: Operation, queue: &str, key: &str) -> Option<String> {
+    if operation == Operation::Bulk {
+        let plan = console.plan_bulk(&bulk_request(BulkAction::DeadLetter {}, queue, None)).await.unwrap();
+        console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, key)).await.unwrap();
+        return Some(plan.digest);
+    }
+    let item = console.items(queue).await.remove(1);
+    let action = match operation {
+        Operation::Requeue => requeue_action(&item),
+        Operation::DeadLetter | Operation::Bulk => dead_letter_action(&item),
+        Operation::DeleteTree => Action::DeleteTree(node_target(&console.wait_for_znode(queue).await)),
+    };
+    let plan = console.plan(&action).await.unwrap();
+    let path = format!("/clusters/{}/plans/{}/execute", harness::console::CLUSTER, plan.digest);
+    let request = console.request("POST", &path).headers(console.site_headers());
+    let request = request.json(&confirmation(&plan.confirm.expected, key));
+    // A killed console never replies.
+    tokio::spawn(async move { drop(request.send().await) });
+    None
+}
+
+/// Stops the console when it reaches a failpoint for the nth time.
+fn arm(console: &Console, point: &str, time: u32) {
+    console.arm_failpoint(if point == "on_its_way" { "read_again" } else { point }, time);
+}
+
+async fn wait_for_failpoint(console: &Console, point: &str, round: u32) {
+    console.wait_for_failpoint().await;
+    if point == "on_its_way" {
+        console.disarm_failpoint();
+        tokio::time::sleep(Duration::from_micros(u64::from(round * 397 % 6_000))).await;
+    }
+}
+
+async fn wait_for_outcomes(console: &Console, what: &str) {
+    eventually(&format!("{what}: every intent has an outcome"), RECOVERY_TIMEOUT, async || {
+        let open = open_intents(console).await;
+        if open.is_empty() { Ok(()) } else { Err(open) }
+    })
+    .await;
+}
+
+async fn open_intents(console: &Console) -> Vec<String> {
+    let items = console.audit().await.items;
+    let ended = |id: &str| {
+        let outcomes = items.iter().filter(|line| line.audit_id == id);
+        outcomes.filter_map(|line| line.outcome.as_deref()).any(|outcome| outcome != "unknown")
+    };
+    let ids: BTreeSet<&String> = items.iter().map(|line| &line.audit_id).collect();
+    ids.into_iter().filter(|id| !ended(id)).cloned().collect()
+}
+
+async fn crash(fixture: &mut Fixture, round: u32) {
+    let (operation, point, victim) = crash_case(round);
+    let what = format!("round {round}: {operation:?} at {point}, {victim:?} is killed");
+    eprintln!("{what}");
+    let (queue, key) = (format!("/crash/q{round}"), format!("crash-{round}"));
+    let dead_letters = format!("{queue}-dead-letter");
+    let depth = if operation == Operation::Bulk { 60 } else { 3 };
+    create_items(&fixture.client().await, &queue, &queue, depth).await;
+    fixture.console.wait_for_items(&queue, depth).await;
+    // Bulk actions have two batches.
+    arm(&fixture.console, point, if operation == Operation::Bulk { 1 + round % 2 } else { 1 });
+    let bulk = start_operation(&fixture.console, operation, &queue, &key).await;
+    wait_for_failpoint(&fixture.console, point, round).await;
+    let mut expected: Vec<String> = (0..depth).map(|number| format!("{queue} {number}")).collect();
+    if operation == Operation::DeleteTree {
+        let (path, data) = (format!("{queue}/late"), format!("{queue} late"));
+        let created = fixture.client().await.create(&path, data.as_bytes(), &PERSISTENT).await;
+        expected.extend(created.is_ok().then_some(data));
+    }
+    match victim {
+        Victim::Console => fixture.console.crash().await,
+        Victim::ZooKeeper => {
+            fixture.zookeeper.kill9();
+            fixture.console.disarm_failpoint();
+            // Java may start slowly on a busy machine.
+            for _ in 0..5 {
+                match fixture.zookeeper.restart().await {
+                    Ok(()) => break,
+                    Err(error) => eprintln!("{what}: starting ZooKeeper again after {error}"),
+                }
+            }
+        }
+    }
+    fixture.console.wait_until_live(RECOVERY_TIMEOUT).await;
+    if let Some(digest) = bulk.filter(|_| victim == Victim::ZooKeeper) {
+        fixture.console.wait_for_bulk(&digest, RECOVERY_TIMEOUT).await;
+    }
+    wait_for_outcomes(&fixture.console, &what).await;
+    // The old session may have expired.
+    let client = fixture.client().await;
+    let lines = fixture.console.audit().await.items;
+    let is_deleted = operation == Operation::DeleteTree && child_names(&client, &queue).await.is_empty();
+    if is_deleted {
+        let is_deletion = |line: &&AuditEntry| {
+            line.path.as_deref() == Some(&queue) && line.outcome.as_deref() == Some("done")
+        };
+        let audit_id = lines.iter().find(is_deletion).expect("the deletion is in the log").audit_id.clone();
+        fixture.console.execute_action(&Action::Restore(Restore { audit_id })).await;
+    }
+    let all = count_items(&client, &[&queue, &dead_letters]).await;
+    let there: BTreeSet<&String> = all.keys().collect();
+    assert_eq!(there, expected.iter().collect(), "{what}: no item is lost or new");
+    assert!(all.values().all(|times| *times == 1), "{what}: no item exists twice: {all:?}");
+    // The audit log agrees with the tree.
+    let in_queue = |path: &str| path == queue || path.starts_with(&format!("{queue}/"));
+    let done = lines
+        .iter()
+        .filter(|line| line.path.as_deref().is_some_and(in_queue) && line.outcome.as_deref() == Some("done"));
+    let moved = match operation {
+        Operation::Requeue => {
+            usize::from(!child_names(&client, &queue).await.contains(&"entry-100-0000000001".to_owned()))
+        }
+        Operation::DeleteTree => usize::from(is_deleted),
+        _ => child_names(&client, &dead_letters).await.len(),
+    };
+    let done = done.count();
+    match operation {
+        Operation::Bulk => assert_eq!(done, moved.div_ceil(50), "{what}: {moved} were moved"),
+        _ => assert_eq!(done, moved, "{what}"),
+    }
+}
+
+#[tokio::test]
+async fn crash_never_loses_or_duplicates_items() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    for round in 0..env_count("ZOOSCOPE_CRASHES", 25) {
+        crash(&mut fixture, round).await;
+    }
+}
+
+/// Creates znodes and replaces data until the console is back. Returns the data that ZooKeeper has accepted.
+async fn write_until(client: &Client, root: &str, is_back: &Cell<bool>) -> BTreeMap<String, Vec<u8>> {
+    let mut written = BTreeMap::new();
+    for number in (0..).take_while(|_| !is_back.get()) {
+        // Nothing prevents the deletion of the other two directories.
+        let (directory, data) = (format!("{root}/{}", number % 3), number.to_string().into_bytes());
+        let (path, result) = if number % 2 == 0 {
+            let path = format!("{directory}/new-{number}");
+            let created = client.create(&path, &data, &PERSISTENT).await;
+            (path, created.map(drop))
+        } else {
+            let path = format!("{directory}/0");
+            let replaced = client.set_data(&path, &data, None).await;
+            (path, replaced.map(drop))
+        };
+        match result {
+            Ok(()) => drop(written.insert(path, data)),
+            // The console has deleted it.
+            Err(Error::NoNode) => {}
+            Err(error) => panic!("{path}: {error}"),
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    written
+}
+
+async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
+    let what = format!("round {round}: the deletion of a subtree is interrupted at {point}");
+    eprintln!("{what}");
+    let (root, client, console) =
+        (format!("/crash/tree{round}"), fixture.client().await, &mut fixture.console);
+    // 1.3 MB need three transactions.
+    for number in 0..40 {
+        let path = format!("{root}/{}/{}", number / 8, number % 8);
+        zookeeper::put(&client, &path, path.repeat(2_000).as_bytes()).await;
+    }
+    let mut expected = read_tree(&client, &root).await;
+    let target = node_target(&console.wait_for_znode(&root).await);
+    assert_matches_tree(console, &client, &root, RECOVERY_TIMEOUT).await;
+    let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
+    // After the first transaction.
+    arm(console, point, 2);
+    let is_back = Cell::new(false);
+    let crash = async {
+        console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, "crash")).await.unwrap();
+        wait_for_failpoint(console, point, round).await;
+        console.crash().await;
+        console.wait_until_live(RECOVERY_TIMEOUT).await;
+        is_back.set(true);
+    };
+    let ((), written) = tokio::join!(crash, write_until(&client, &root, &is_back));
+    expected.extend(written);
+    wait_for_outcomes(console, &what).await;
+    assert_matches_tree(console, &client, &root, RECOVERY_TIMEOUT).await;
+    restore_job(console, &plan.digest).await;
+    let found = read_tree(&client, &root).await;
+    let differs = |path: &&String| expected.get(*path) != found.get(*path);
+    let differ: BTreeSet<_> = expected.keys().chain(found.keys()).filter(differs).collect();
+    assert!(differ.is_empty(), "{what}: {differ:?}");
+}
+
+#[tokio::test]
+async fn interrupted_deletion_of_subtree_loses_nothing() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let points = [&["batch"][..], &FAILPOINTS].concat();
+    // By default one for each failpoint, because a round takes several seconds.
+    let rounds = env_count("ZOOSCOPE_CRASHES", 25) * 2 / 5;
+    for (round, point) in (0..rounds).zip(points.iter().cycle()) {
+        interrupt_deletion(&mut fixture, round, point).await;
+    }
+}

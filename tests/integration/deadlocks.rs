@@ -1,0 +1,236 @@
+//! The wait graph and deadlocks.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use harness::{Fixture, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
+use serde_json::{Value, json};
+use zooscope_protocol::view::{Deadlock, FindingList, WaitGraph};
+
+use crate::lock_fixture::matching_lock;
+
+/// Not shared, because the wait graph covers the whole cluster.
+async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Option<Peer>) -> Option<(Fixture, Peer)> {
+    let fixture = Fixture::start().await?;
+    let peer = peer(&fixture.zookeeper.connect()).await?;
+    Some((fixture, peer))
+}
+
+/// Objects are named `CLIENT@PATH`.
+async fn create_object(peer: &Peer, client: &str, kind: &str, path: &str, more: Value) -> String {
+    let name = format!("{client}@{path}");
+    peer.create(client, &name, kind, path, more).await;
+    name
+}
+
+async fn get_deadlocks(fixture: &Fixture) -> Vec<Deadlock> {
+    fixture.console.get_json("/clusters/test/deadlocks").await
+}
+
+async fn get_waits(fixture: &Fixture) -> WaitGraph {
+    fixture.console.get_json("/clusters/test/waits").await
+}
+
+/// Waits until the directory has `members` children.
+async fn acquire_in(fixture: &Fixture, peer: &Peer, object: &str, directory: &str, members: usize) {
+    peer.start_acquiring(object).await;
+    let observer = fixture.client().await;
+    zookeeper::wait_for_children(&observer, directory, members).await;
+}
+
+/// `waiting` are the expected edges of the wait graph. Checks again after a later change.
+async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
+    let expected: BTreeSet<_> =
+        waiting.iter().map(|(who, whom)| ((*who).to_owned(), (*whom).to_owned())).collect();
+    let edges = || async {
+        let graph = get_waits(fixture).await;
+        let edges = graph.edges.iter().map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()));
+        (edges.collect::<BTreeSet<_>>(), graph.deadlocks)
+    };
+    eventually("the wait graph has the expected edges", TIMEOUT, async || {
+        let (edges, _) = edges().await;
+        if edges == expected { Ok(()) } else { Err((edges, &expected)) }
+    })
+    .await;
+    let observer = fixture.client().await;
+    zookeeper::put(&observer, "/later", b"").await;
+    fixture.console.wait_for_znode("/later").await;
+    assert_eq!(edges().await, (expected, Vec::new()));
+    assert_eq!(get_deadlocks(fixture).await, Vec::new());
+}
+
+#[tokio::test]
+async fn deadlock_is_reported_with_its_cycle() {
+    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let (ann, bob) = (peer.connect_client("ann").await, peer.connect_client("bob").await);
+    let cleo = peer.connect_client("cleo").await;
+    let ann_a = create_object(&peer, "ann", "Lock", "/a", json!({})).await;
+    let ann_b = create_object(&peer, "ann", "Lock", "/b", json!({})).await;
+    let bob_a = create_object(&peer, "bob", "Lock", "/a", json!({})).await;
+    let bob_b = create_object(&peer, "bob", "Lock", "/b", json!({})).await;
+    let cleo_a = create_object(&peer, "cleo", "Lock", "/a", json!({})).await;
+    peer.hold(&ann_a).await;
+    peer.hold(&bob_b).await;
+    acquire_in(&fixture, &peer, &ann_b, "/b", 2).await;
+    assert_eq!(get_deadlocks(&fixture).await, Vec::new(), "a single wait is no deadlock");
+    acquire_in(&fixture, &peer, &bob_a, "/a", 2).await;
+    acquire_in(&fixture, &peer, &cleo_a, "/a", 3).await;
+    let reported = eventually("the deadlock is confirmed", TIMEOUT, async || {
+        let reported = get_deadlocks(&fixture).await;
+        match reported.as_slice() {
+            [deadlock] if deadlock.confirmed => Ok(deadlock.clone()),
+            _ => Err(reported),
+        }
+    })
+    .await;
+    let cycle: BTreeSet<_> = reported
+        .members
+        .iter()
+        .map(|member| {
+            let identity = member.identity.as_deref().unwrap_or_default();
+            (member.session.to_string(), identity, member.holds.as_str(), member.waits_for.as_str())
+        })
+        .collect();
+    assert_eq!(cycle, BTreeSet::from([(ann.clone(), "ann", "/a", "/b"), (bob.clone(), "bob", "/b", "/a")]));
+    // `/a` has two waiters and `/b` has one, so releasing `/b` is cheaper.
+    let victim = reported.victim.expect("a victim");
+    assert_eq!((&victim.session.to_string(), victim.lock.as_str()), (&bob, "/b"), "{}", victim.sentence);
+
+    let graph = get_waits(&fixture).await;
+    let edges: BTreeSet<_> =
+        graph.edges.iter().map(|edge| (edge.waiter.to_string(), edge.blocker.to_string())).collect();
+    let edge = |from: &String, to: &String| (from.clone(), to.clone());
+    assert!(edges.is_superset(&BTreeSet::from([edge(&ann, &bob), edge(&bob, &ann)])), "{edges:?}");
+    for node in &graph.sessions {
+        assert_eq!(node.deadlocked, node.session.to_string() != cleo, "{node:?}");
+    }
+
+    // Delete the suggested znode.
+    let observer = fixture.client().await;
+    observer.delete(victim.member.as_str(), None).await.unwrap();
+    peer.wait_for_state(&ann_b, ObjectState::Holding).await;
+    eventually("the deadlock has ended", TIMEOUT, async || {
+        let reported = get_deadlocks(&fixture).await;
+        if reported.is_empty() { Ok(()) } else { Err(reported) }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn first_findings_reply_includes_old_deadlock() {
+    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let mut objects = Vec::new();
+    for (client, first, second) in [("ann", "/a", "/b"), ("bob", "/b", "/a")] {
+        peer.connect_client(client).await;
+        let held = create_object(&peer, client, "Lock", first, json!({})).await;
+        peer.hold(&held).await;
+        objects.push((create_object(&peer, client, "Lock", second, json!({})).await, second));
+    }
+    for (object, path) in &objects {
+        acquire_in(&fixture, &peer, object, path, 2).await;
+    }
+    // Nothing may ask the console or change the tree meanwhile.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let findings: FindingList = fixture.console.get_json("/clusters/test/findings").await;
+    let deadlocks = findings.rows.iter().filter(|finding| finding.code == "deadlock").count();
+    assert_eq!(deadlocks, 1, "{findings:?}");
+}
+
+#[tokio::test]
+async fn unnamed_kazoo_locks_are_no_deadlock() {
+    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let (first, second) = (peer.connect_client("first").await, peer.connect_client("second").await);
+    let holder = create_object(&peer, "first", "Lock", "/unnamed", json!({"identifier": null})).await;
+    let waiter = create_object(&peer, "second", "Lock", "/unnamed", json!({"identifier": null})).await;
+    peer.hold(&holder).await;
+    acquire_in(&fixture, &peer, &waiter, "/unnamed", 2).await;
+    let lock = matching_lock(&fixture.console, &peer, "/unnamed").await.lock;
+    assert_eq!((&lock.holders[0].identity, &lock.waiters[0].identity), (&None, &None));
+    assert_no_deadlock(&fixture, &[(&second, &first)]).await;
+}
+
+#[tokio::test]
+async fn curator_clients_on_one_host_are_no_deadlock() {
+    let Some((fixture, peer)) = start_fixture(Peer::curator).await else { return };
+    let (first, second) = (peer.connect_client("first").await, peer.connect_client("second").await);
+    let holder = create_object(&peer, "first", "InterProcessMutex", "/host", json!({})).await;
+    let waiter = create_object(&peer, "second", "InterProcessMutex", "/host", json!({})).await;
+    peer.hold(&holder).await;
+    acquire_in(&fixture, &peer, &waiter, "/host", 2).await;
+    let lock = matching_lock(&fixture.console, &peer, "/host").await.lock;
+    let (holder, waiter) = (&lock.holders[0], &lock.waiters[0]);
+    assert_eq!(holder.identity, waiter.identity, "both use their host's address");
+    assert_no_deadlock(&fixture, &[(&second, &first)]).await;
+}
+
+#[tokio::test]
+async fn concurrent_readers_both_hold() {
+    let Some((fixture, peer)) = start_fixture(Peer::curator).await else { return };
+    let mut names = Vec::new();
+    for client in ["reader 1", "reader 2"] {
+        peer.connect_client(client).await;
+        let name = create_object(&peer, client, "ReadLock", "/shared", json!({})).await;
+        peer.hold(&name).await;
+        names.push(name);
+    }
+    let lock = matching_lock(&fixture.console, &peer, "/shared").await.lock;
+    assert_eq!((lock.held_by, lock.blocked), (2, 0));
+    assert_no_deadlock(&fixture, &[]).await;
+}
+
+#[tokio::test]
+async fn semaphore_deadlock_needs_all_holders_blocked() {
+    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let leases = || json!({"leases": 2});
+    let p1 = peer.connect_client("p1").await;
+    let (p2, p3) = (peer.connect_client("p2").await, peer.connect_client("p3").await);
+    let p1_lock = create_object(&peer, "p1", "Lock", "/lock", json!({})).await;
+    peer.hold(&p1_lock).await;
+    for client in ["p2", "p3"] {
+        let semaphore = create_object(&peer, client, "Semaphore", "/semaphore", leases()).await;
+        peer.hold(&semaphore).await;
+    }
+    let p2_lock = create_object(&peer, "p2", "Lock", "/lock", json!({})).await;
+    acquire_in(&fixture, &peer, &p2_lock, "/lock", 2).await;
+    // p3 still runs and may return its lease.
+    let p1_semaphore = create_object(&peer, "p1", "Semaphore", "/semaphore", leases()).await;
+    acquire_in(&fixture, &peer, &p1_semaphore, "/semaphore-__lock__", 1).await;
+    assert_no_deadlock(&fixture, &[(&p2, &p1), (&p1, &p2), (&p1, &p3)]).await;
+
+    let p3_lock = create_object(&peer, "p3", "Lock", "/lock", json!({})).await;
+    acquire_in(&fixture, &peer, &p3_lock, "/lock", 3).await;
+    let reported = eventually("all three are deadlocked", TIMEOUT, async || {
+        let reported = get_deadlocks(&fixture).await;
+        if reported.len() == 1 && reported[0].confirmed { Ok(reported) } else { Err(reported) }
+    })
+    .await;
+    let sessions: BTreeSet<_> = reported[0].members.iter().map(|member| member.session.to_string()).collect();
+    assert!(sessions.contains(&p1), "{reported:?}");
+    let graph = get_waits(&fixture).await;
+    let stuck = graph.sessions.iter().filter(|node| node.deadlocked).map(|node| node.session.to_string());
+    let stuck: BTreeSet<_> = stuck.collect();
+    assert_eq!(stuck, BTreeSet::from([p1, p2, p3]));
+}
+
+#[tokio::test]
+async fn diamond_of_waiters_is_no_deadlock() {
+    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let p1 = peer.connect_client("p1").await;
+    for client in ["p2", "p3"] {
+        peer.connect_client(client).await;
+    }
+    let p1_lock = create_object(&peer, "p1", "Lock", "/lock", json!({})).await;
+    peer.hold(&p1_lock).await;
+    for (ahead, client) in ["p2", "p3"].into_iter().enumerate() {
+        let semaphore = create_object(&peer, client, "Semaphore", "/semaphore", json!({"leases": 2})).await;
+        peer.hold(&semaphore).await;
+        let lock = create_object(&peer, client, "Lock", "/lock", json!({})).await;
+        acquire_in(&fixture, &peer, &lock, "/lock", ahead + 2).await;
+    }
+    matching_lock(&fixture.console, &peer, "/lock").await;
+    let graph = get_waits(&fixture).await;
+    let first = graph.sessions.iter().find(|node| node.session.to_string() == p1).unwrap();
+    assert_eq!((first.behind, first.root), (2, true), "{graph:?}");
+    assert_eq!(get_deadlocks(&fixture).await, Vec::new());
+    assert!(graph.sessions.iter().all(|node| !node.deadlocked), "{graph:?}");
+}

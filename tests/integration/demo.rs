@@ -1,0 +1,109 @@
+//! The demo.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use harness::{Console, Fixture, eventually};
+use zooscope_demo::workload::{self, Workload};
+use zooscope_demo::{ClientEvent, ClientLog};
+use zooscope_protocol::ClusterStatus;
+use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
+use zooscope_protocol::view::Deadlock;
+
+/// See the demo's workload.
+const LOCKS: [&str; 13] = [
+    "/app/election/leader",
+    "/app/election/scheduler",
+    "/app/locks/account-a",
+    "/app/locks/account-b",
+    "/app/locks/billing",
+    "/app/locks/index",
+    "/app/locks/inventory",
+    "/app/locks/ledger",
+    "/app/locks/nightly",
+    "/app/locks/report",
+    "/app/locks/schema",
+    "/app/rw/catalog",
+    "/app/semaphores/uploads",
+];
+const QUEUES: [&str; 5] = ["/jobs/audit", "/jobs/imports", "/jobs/mail", "/jobs/thumbs", "/jobs/webhooks"];
+
+type Holders = BTreeMap<String, BTreeSet<String>>;
+
+fn logged_holders(console: &Console) -> Holders {
+    let log = std::fs::read_to_string(console.data_dir().join("clients.jsonl")).unwrap_or_default();
+    let mut holders = Holders::new();
+    // The last line may be incomplete.
+    for event in log.lines().filter_map(|line| serde_json::from_str::<ClientEvent>(line).ok()) {
+        let Some(lock) = event.lock else { continue };
+        let held = holders.entry(lock).or_default();
+        match event.event.as_str() {
+            "acquired" => drop(held.insert(event.session)),
+            "released" | "lost" => drop(held.remove(&event.session)),
+            _ => {}
+        }
+    }
+    holders
+}
+
+async fn shown_holders(console: &Console) -> Holders {
+    let page: Page<LockBody> = console.get_json("/clusters/demo/locks?limit=1000").await;
+    let sessions = |body: &LockBody| {
+        body.lock.holders.iter().filter_map(|holder| Some(holder.session?.to_string())).collect()
+    };
+    page.items.iter().map(|body| (body.lock.path.to_string(), sessions(body))).collect()
+}
+
+#[tokio::test]
+async fn demo_locks_match_client_log() {
+    let console = Console::start_demo().await;
+    eventually("the demo is live with all its locks and queues", Duration::from_secs(60), async || {
+        let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;
+        let queues: Page<QueueBody> = console.get_json("/clusters/demo/queues").await;
+        let queues: Vec<String> = queues.items.iter().map(|body| body.queue.path.to_string()).collect();
+        let locks: Vec<String> = shown_holders(&console).await.into_keys().collect();
+        let complete = LOCKS.iter().all(|lock| locks.iter().any(|known| known == lock))
+            && QUEUES.iter().all(|queue| queues.iter().any(|known| known == queue));
+        if complete && clusters[0].info.status == ClusterStatus::Live { Ok(()) } else { Err((locks, queues)) }
+    })
+    .await;
+
+    // Compare a lock only if its log did not change during the request.
+    let mut agreed = BTreeSet::new();
+    eventually("each lock matches the client log", Duration::from_secs(60), async || {
+        let before = logged_holders(&console);
+        let shown = shown_holders(&console).await;
+        let after = logged_holders(&console);
+        let none = BTreeSet::new();
+        for lock in LOCKS {
+            let of = |holders: &Holders| holders.get(lock).unwrap_or(&none).clone();
+            // This lock is held only from time to time.
+            let held = !of(&after).is_empty() || lock == "/app/locks/nightly";
+            if held && of(&before) == of(&after) && of(&shown) == of(&after) {
+                agreed.insert(lock);
+            }
+        }
+        let left: Vec<_> = LOCKS.iter().filter(|lock| !agreed.contains(*lock)).collect();
+        if left.is_empty() { Ok(()) } else { Err((format!("{left:?}"), before, shown)) }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn demo_deadlock_recurs() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let report = ClientLog::to_file(&fixture.console.data_dir().join("clients.jsonl")).unwrap();
+    let mut options = workload::Options::new(fixture.zookeeper.connect(), report);
+    options.deadlock_period = Duration::from_secs(24);
+    let workload = Workload::start(options).await;
+    assert_eq!(workload.missing_kazoo(), None);
+    for expected in [true, false, true] {
+        let what = if expected { "there is a deadlock" } else { "the deadlock is resolved" };
+        eventually(what, Duration::from_secs(90), async || {
+            let deadlocks: Vec<Deadlock> = fixture.console.get_json("/clusters/test/deadlocks").await;
+            if deadlocks.is_empty() != expected { Ok(()) } else { Err(deadlocks) }
+        })
+        .await;
+    }
+    workload.stop().await;
+}

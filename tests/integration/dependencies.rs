@@ -1,0 +1,114 @@
+//! Dependencies and their licences.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::Value;
+
+fn repository_root() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+fn read_file(path: &str) -> String {
+    std::fs::read_to_string(repository_root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+/// Compatible with Apache-2.0.
+const LICENCES: [&str; 15] = [
+    "Apache-2.0",
+    "Apache-2.0 WITH LLVM-exception",
+    "MIT",
+    "MIT-0",
+    "BSD-2-Clause",
+    "BSD-3-Clause",
+    "ISC",
+    "Zlib",
+    "0BSD",
+    "BSL-1.0",
+    "CC0-1.0",
+    "Unicode-3.0",
+    "Unlicense",
+    // Applies to single files only.
+    "MPL-2.0",
+    "MPL-2.0+",
+];
+
+#[test]
+fn dependencies_come_from_registry_with_hash() {
+    let lock = read_file("Cargo.lock");
+    let mut parts = 0;
+    for part in lock.split("[[package]]").skip(1) {
+        let value = |key: &str| {
+            let line = part.lines().find_map(|line| line.strip_prefix(&format!("{key} = ")));
+            line.map(|value| value.trim_matches('"').to_owned())
+        };
+        let name = value("name").unwrap();
+        match value("source") {
+            None => assert!(name.starts_with("zooscope") || name == "bundle", "{name} has no source"),
+            Some(source) => {
+                assert_eq!(source, "registry+https://github.com/rust-lang/crates.io-index", "{name}");
+                assert_eq!(value("checksum").map(|sum| sum.len()), Some(64), "{name}");
+                parts += 1;
+            }
+        }
+    }
+    assert!(parts > 200, "the lock file was parsed: {parts}");
+}
+
+#[test]
+fn licences_allow_distribution() {
+    let reported = Command::new(env!("CARGO"))
+        .args([
+            "metadata",
+            "--locked",
+            "--offline",
+            "--format-version",
+            "1",
+            "--filter-platform",
+            "x86_64-unknown-linux-gnu",
+        ])
+        .current_dir(repository_root())
+        .output()
+        .unwrap();
+    assert!(reported.status.success(), "{}", String::from_utf8_lossy(&reported.stderr));
+    let reported: Value = serde_json::from_slice(&reported.stdout).unwrap();
+    let packages = reported["packages"].as_array().unwrap();
+    assert!(packages.len() > 200);
+    for package in packages {
+        let licence = package["license"].as_str().unwrap_or_default().replace('/', " OR ");
+        // Of alternatives one is enough; of combinations all are needed.
+        let fits = licence
+            .split(" OR ")
+            .any(|one| one.split(" AND ").all(|part| LICENCES.contains(&part.trim_matches(['(', ')', ' ']))));
+        let each = licence
+            .split(" AND ")
+            .all(|part| part.split(" OR ").any(|one| LICENCES.contains(&one.trim_matches(['(', ')', ' ']))));
+        assert!(fits || each, "{} is under `{licence}`", package["name"]);
+    }
+}
+
+#[test]
+fn no_crate_allows_unsafe_code() {
+    let workspace = read_file("Cargo.toml");
+    assert!(workspace.contains("unsafe_code = \"forbid\""));
+    let members = workspace.lines().find_map(|line| line.strip_prefix("members = [")).unwrap();
+    let members: Vec<_> =
+        members.trim_end_matches(']').split(", ").map(|member| member.trim_matches('"')).collect();
+    assert!(members.len() >= 6, "{members:?}");
+    for member in members {
+        let manifest = read_file(&format!("{member}/Cargo.toml"));
+        let forbids = manifest.contains("unsafe_code = \"forbid\"");
+        assert!(forbids || manifest.contains("[lints]\nworkspace = true"), "{member}");
+    }
+}
+
+#[test]
+fn builds_use_lock_file() {
+    let makefile = read_file("Makefile");
+    let cargo =
+        makefile.lines().filter(|line| line.trim_start().starts_with("cargo ") && !line.contains("fmt"));
+    assert!(read_file(".cargo/config.toml").contains("bundle = \"run --locked "));
+    for line in cargo {
+        assert!(line.contains("--locked") || line.contains("cargo bundle"), "{line}");
+    }
+}

@@ -1,0 +1,209 @@
+//! Exports and downloads contain exactly what ZooKeeper stores.
+
+use std::io::Read as _;
+
+use flate2::read::GzDecoder;
+use harness::console::encode_query;
+use harness::zookeeper::{EPHEMERAL, create_sequential};
+use harness::{Fixture, TIMEOUT, User, eventually, zookeeper};
+use reqwest::header::{CONTENT_DISPOSITION, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
+use zooscope_protocol::{Bytes, Node, RefusalCode};
+
+use crate::auth::start_with_users;
+
+async fn wait_for_children(user: &User<'_>, path: &str, count: u64) {
+    eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
+        let reply = user.get(&format!("/clusters/test/children?path={path}")).await;
+        let total = serde_json::from_str::<Value>(&reply.text).map(|page| page["total"].clone());
+        if total.is_ok_and(|total| total == count) { Ok(()) } else { Err(reply.text) }
+    })
+    .await;
+}
+
+/// The uncompressed lines.
+async fn read_lines(response: reqwest::Response) -> Vec<String> {
+    assert_eq!(response.status(), 200);
+    assert_eq!(response.headers()[CONTENT_TYPE], "application/gzip");
+    let mut text = String::new();
+    GzDecoder::new(&*response.bytes().await.unwrap()).read_to_string(&mut text).unwrap();
+    text.lines().map(str::to_owned).collect()
+}
+
+async fn export(user: &User<'_>, query: &str) -> Vec<String> {
+    read_lines(user.request("GET", &format!("/clusters/test/export?{query}")).send().await.unwrap()).await
+}
+
+/// The lines of the znodes, after checking their number and checksum.
+fn znodes(lines: &[String]) -> Vec<Value> {
+    let [_, znodes @ .., end] = lines else { panic!("{lines:?}") };
+    let text: String = znodes.iter().map(|line| format!("{line}\n")).collect();
+    let sha256: String = Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
+    let end: Value = serde_json::from_str(end).unwrap();
+    assert_eq!(end, json!({"znodes": znodes.len(), "sha256": sha256}));
+    znodes.iter().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+fn data(line: &Value) -> Vec<u8> {
+    match line["text"].as_str() {
+        Some(text) => text.as_bytes().to_vec(),
+        None => serde_json::from_value::<Bytes>(line["base64"].clone()).unwrap().0,
+    }
+}
+
+fn noise(length: u32) -> Vec<u8> {
+    (0..length).map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8).collect()
+}
+
+async fn create_app(client: &Client) {
+    for (path, data) in [
+        ("/app", b"data of a parent".to_vec()),
+        ("/app/a", b"{\"b\": 1.50,\r\n \"b\": 2}".to_vec()),
+        ("/app/a/b", b"\xef\xbb\xbfBOM and \0".to_vec()),
+        ("/app/a-b", b"\xff\xfe".to_vec()),
+        ("/app/empty", Vec::new()),
+        ("/app/limit", noise(4_096)),
+        ("/app/long", noise(300_000)),
+        ("/app/text", "é".repeat(100_000).into_bytes()),
+    ] {
+        zookeeper::put(client, path, &data).await;
+    }
+    client.create("/app/ephemeral", b"", &EPHEMERAL).await.unwrap();
+    for _ in 0..3 {
+        let path = create_sequential(client, &zookeeper::PERSISTENT_SEQUENTIAL, "/app/empty/n-", b"").await;
+        client.delete(&path, None).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn export_has_exact_data_of_every_znode() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    create_app(&client).await;
+    let nobody = User::with_headers(&fixture.console, &[]);
+    wait_for_children(&nobody, "/app", 7).await;
+    eventually("the counter is mirrored", TIMEOUT, async || {
+        let stat = fixture.console.node("/app/empty").await.map(|node| node.stat);
+        if stat.is_some_and(|stat| stat.children_created() == 3) { Ok(()) } else { Err(stat) }
+    })
+    .await;
+    let lines = export(&nobody, "path=/app").await;
+    let header: Value = serde_json::from_str(&lines[0]).unwrap();
+    assert_eq!(
+        (&header["format"], &header["path"], &header["acl"]),
+        (&json!("zooscope.tree.1"), &json!("/app"), &json!(true))
+    );
+    let exported = znodes(&lines);
+    let paths: Vec<&str> = exported.iter().map(|line| line["path"].as_str().unwrap()).collect();
+    assert_eq!(paths[..4], ["/app", "/app/a", "/app/a/b", "/app/a-b"], "parents precede their children");
+    let stored = zookeeper::walk(&client, "/app").await;
+    assert_eq!(exported.len(), stored.len());
+    for line in &exported {
+        let path = line["path"].as_str().unwrap();
+        assert!(data(line) == stored[path].data, "{path}");
+        assert_eq!(line["acl"], json!([{"scheme": "world", "id": "anyone", "permissions": 31}]), "{path}");
+        assert_eq!(line.get("changed"), None, "{path}");
+        let session = (path == "/app/ephemeral").then(|| zookeeper::session_id(&client));
+        assert_eq!(line["session"].as_str(), session.as_deref(), "{path}");
+    }
+    let empty = exported.iter().find(|line| line["path"] == "/app/empty").unwrap();
+    assert_eq!(empty["children_created"], 3, "the next sequential child gets this number");
+
+    assert_eq!(export(&nobody, "path=/app").await[1..], lines[1..], "nothing has changed");
+    let without_acls = znodes(&export(&nobody, "path=/app&acl=false").await);
+    assert!(without_acls.iter().all(|line| line.get("acl").is_none()));
+    assert!(znodes(&export(&nobody, "path=/").await).len() > exported.len());
+    let entries = fixture.console.audit().await.items;
+    let entry = entries.iter().filter(|entry| entry.kind == "export").nth(1).unwrap();
+    assert_eq!((entry.cluster.as_str(), entry.path.as_deref()), ("test", Some("/app")));
+    let foreign = nobody.request("GET", "/clusters/test/export?path=/app");
+    let foreign = fixture.console.send(foreign.header("sec-fetch-site", "cross-site")).await;
+    assert_eq!(foreign.problem().code, RefusalCode::ForeignRequest);
+}
+
+#[tokio::test]
+async fn change_during_export_is_marked() {
+    let slow = "requests_per_second = 5\nadaptive_rate = false\n";
+    let Some(fixture) = Fixture::start_with_users("", "", slow).await else { return };
+    let client = fixture.client().await;
+    zookeeper::create_children(&client, "/slow", "a", 15, b"").await;
+    for path in ["/slow/deleted", "/slow/replaced", "/slow/same"] {
+        zookeeper::put(&client, path, &noise(10_000)).await;
+    }
+    let bob = User::sign_in(&fixture.console, "bob").await;
+    wait_for_children(&bob, "/slow", 18).await;
+    // The response starts before the ACLs are read.
+    let response = bob.request("GET", "/clusters/test/export?path=/slow").send().await.unwrap();
+    client.set_data("/slow/replaced", b"new", None).await.unwrap();
+    client.delete("/slow/deleted", None).await.unwrap();
+    let exported = znodes(&read_lines(response).await);
+    let [.., deleted, replaced, same] = exported.as_slice() else { panic!("{exported:?}") };
+    assert_eq!((&deleted["changed"], deleted.get("base64")), (&json!(true), None), "{deleted}");
+    assert_eq!((&replaced["changed"], &replaced["text"]), (&json!(true), &json!("new")));
+    assert_eq!((same.get("changed"), data(same)), (None, noise(10_000)));
+}
+
+#[tokio::test]
+async fn export_has_no_hidden_or_masked_data() {
+    let rules = "[[policy]]\npath = '/app/hidden/**'\ndeny = { viewer = ['view'] }\n\
+                 [[mask]]\npath = '/app/masked/**'\nunless = 'operator'\n";
+    let Some(fixture) = start_with_users(rules).await else { return };
+    let client = fixture.client().await;
+    let long = "canary".repeat(10_000);
+    for (path, data) in [
+        ("/app/hidden/a", "canary"),
+        ("/app/masked/long", long.as_str()),
+        ("/app/masked/short", "canary"),
+        ("/app/open", "plain"),
+    ] {
+        zookeeper::put(&client, path, data.as_bytes()).await;
+    }
+    let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
+    let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, app)];
+    client.create("/app/secured", b"x", &CreateMode::Persistent.with_acls(Acls::new(&acls))).await.unwrap();
+    let [vic, bob] = User::sign_in_each(&fixture.console, ["vic", "bob"]).await;
+    wait_for_children(&bob, "/app", 4).await;
+    let lines = export(&vic, "path=/app").await;
+    let text = lines.join("\n");
+    assert!(["canary", "hidden", "aGFzaC1"].iter().all(|secret| !text.contains(secret)), "{text}");
+    let omitted = znodes(&lines).into_iter().filter(|line| line["omitted"] == "masked");
+    let paths: Vec<_> = omitted.map(|line| line["path"].as_str().unwrap().to_owned()).collect();
+    assert_eq!(paths, ["/app/masked", "/app/masked/long", "/app/masked/short"]);
+    let text = export(&bob, "path=/app").await.join("\n");
+    assert!(["canary", "hidden", "aGFzaC1"].iter().all(|secret| text.contains(secret)), "{text}");
+    for path in ["/app/hidden", "/app/nowhere"] {
+        let reply = vic.get(&format!("/clusters/test/export?path={path}")).await;
+        assert_eq!(reply.problem().code, RefusalCode::NoNode, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn download_has_exact_data() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    let (path, stored) = ("/files/a \"b\".json", noise(900_000));
+    zookeeper::put(&client, path, &stored).await;
+    console.wait_for_znode(path).await;
+    let path = encode_query(path);
+    let address = format!("/clusters/test/node/data?path={path}");
+    let response = console.request("GET", &address).send().await.unwrap();
+    let (headers, etag) = (response.headers().clone(), response.headers()[ETAG].clone());
+    assert_eq!(headers[CONTENT_TYPE], "application/octet-stream");
+    let disposition = headers[CONTENT_DISPOSITION].to_str().unwrap();
+    assert!(disposition.starts_with("attachment; filename=\"a__b_.json\""), "{disposition}");
+    assert!(response.bytes().await.unwrap() == stored);
+    let again = async || console.request("GET", &address).header(IF_NONE_MATCH, &etag).send().await.unwrap();
+    assert_eq!(again().await.status(), 304);
+    client.set_data("/files/a \"b\".json", b"new", None).await.unwrap();
+    assert_eq!(again().await.bytes().await.unwrap(), "new");
+
+    client.set_data("/files/a \"b\".json", &stored, None).await.unwrap();
+    for (more, length) in [("", 262_144), ("&bytes=10", 10), ("&bytes=1048576", 900_000)] {
+        let node: Node = console.get_json(&format!("/clusters/test/node?path={path}{more}")).await;
+        assert!(node.data.0 == stored[..length], "{more}");
+        assert_eq!(node.truncated, length < stored.len(), "{more}");
+    }
+}

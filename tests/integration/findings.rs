@@ -1,0 +1,152 @@
+//! Findings about locks and items, and items that keep returning to their queue.
+
+use std::time::Duration;
+
+use harness::zookeeper::options;
+use harness::{Console, Fixture, TIMEOUT, eventually};
+use serde_json::json;
+use zooscope_protocol::api::AuditAction;
+use zooscope_protocol::view::FindingList;
+use zooscope_protocol::{Finding, FindingSubject, Outcome, RefusalCode, Severity, ZnodePath};
+
+use crate::queue_fixture::{count_items, dead_letter_action, refusal_code};
+
+const THRESHOLDS: &str = "[thresholds]\ntaken_s = 2\nreturns = 3\n";
+
+#[tokio::test]
+async fn lock_finding_follows_configured_threshold() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let Some(peer) = fixture.kazoo().await else { return };
+    let thresholds = "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 3600, 3600]\n";
+    let strict = Console::start_with_config(&connect, thresholds).await;
+    let thresholds = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
+    let patient = Console::start_with_config(&connect, thresholds).await;
+    for console in [&strict, &patient] {
+        console.wait_until_live(TIMEOUT).await;
+    }
+    for client in ["holder", "waiter"] {
+        peer.create_client(client, "Lock", "/reports/nightly", json!({})).await;
+    }
+    let observer = fixture.client().await;
+    peer.queue_up(&observer, "/reports/nightly", &["holder", "waiter"]).await;
+
+    let reported = async |console: &Console| -> Vec<(String, Severity)> {
+        let list: FindingList = console.get_json("/clusters/test/findings").await;
+        let here =
+            |about: &FindingSubject| about.path().is_some_and(|path| path.as_str() == "/reports/nightly");
+        list.rows.into_iter().filter(|one| here(&one.about)).map(|one| (one.code, one.severity)).collect()
+    };
+    eventually("both findings exist", TIMEOUT, async || {
+        let reported = reported(&strict).await;
+        let expected = [("held_long", Severity::Warn), ("waiting_long", Severity::Info)];
+        let all = expected.iter().all(|(code, severity)| reported.contains(&((*code).to_owned(), *severity)));
+        if all { Ok(()) } else { Err(reported) }
+    })
+    .await;
+    assert_eq!(reported(&patient).await, [], "other thresholds create no findings");
+}
+
+#[tokio::test]
+async fn returning_kazoo_item_is_reported_and_dead_lettered() {
+    let Some(fixture) = Fixture::start_with(options(), THRESHOLDS).await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let console = &fixture.console;
+    let session = kazoo.create_client("slow", "LockingQueue", "/workers/reports", json!({})).await;
+    kazoo.create_client("failing", "LockingQueue", "/workers/mail", json!({})).await;
+    kazoo.put("slow", "a long report").await;
+    assert_eq!(kazoo.take("slow").await, "a long report");
+    kazoo.put("failing", "poison").await;
+
+    let fail = async {
+        while kazoo.take("failing").await.is_string() {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            kazoo.command(json!({"do": "give_back", "object": "failing"})).await;
+            // Without this pause, the console would have only a millisecond to move the item.
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    let act = async {
+        let long = wait_for_finding(console, "taken_long", "/workers/reports").await;
+        assert!(long.sentence.contains(&session), "{}", long.sentence);
+        dead_letter_returning_item(console, "/workers/mail", "poison").await;
+    };
+    // Ends when the item has been moved away.
+    tokio::join!(fail, act);
+    let taken = console.wait_for_items("/workers/reports", 1).await.remove(0);
+    assert_eq!(refusal_code(console, &dead_letter_action(&taken)).await, RefusalCode::Taken);
+    let client = fixture.client().await;
+    let items = count_items(&client, &["/workers/mail/entries", "/workers/mail-dead-letter"]).await;
+    assert_eq!(items.into_iter().collect::<Vec<_>>(), [("poison".to_owned(), 1)]);
+}
+
+#[tokio::test]
+async fn requeued_curator_item_is_followed_and_dead_lettered() {
+    let Some(fixture) = Fixture::start_with(options(), THRESHOLDS).await else { return };
+    let Some(curator) = fixture.curator().await else { return };
+    let console = &fixture.console;
+    let consumer = json!({"consumes": true, "waits": true, "lock_path": "/workers/mail-locks"});
+    curator.create_client("failing", "DistributedQueue", "/workers/mail", consumer).await;
+    curator.put("failing", "poison").await;
+
+    let fail = async {
+        while curator.take("failing").await.is_string() {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            curator.command(json!({"do": "give_back", "object": "failing"})).await;
+        }
+    };
+    let act = async {
+        wait_for_finding(console, "poison_loop", "/workers/mail").await;
+        let seen = console.wait_for_items("/workers/mail", 1).await.remove(0);
+        let action = dead_letter_action(&seen);
+        // The plan stays valid when the item gets a new znode.
+        let reviewed = console.plan(&action).await.unwrap();
+        eventually("the plan follows the item", TIMEOUT, async || match console.plan(&action).await {
+            Ok(now) if now.identities[0].path != seen.path => Ok(now.digest),
+            other => Err(other.map(|plan| plan.identities)),
+        })
+        .await;
+        (reviewed, seen)
+    };
+    let (reviewed, seen) = tokio::select! {
+        reviewed = act => reviewed,
+        () = fail => panic!("the consumer did not return the item"),
+    };
+    // Otherwise it would take the item again immediately.
+    curator.command(json!({"do": "end", "client": "failing"})).await;
+    let executed = console.execute_plan(&reviewed, "dead-letter").await.unwrap();
+    assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
+    let log: AuditAction = console.get_json(&format!("/audit/{}", executed.audit_id)).await;
+    assert_ne!(log.lines.last().expect("an outcome").path, Some(seen.path.to_string()));
+    let client = fixture.client().await;
+    assert_eq!(count_items(&client, &["/workers/mail"]).await.len(), 0);
+    assert_eq!(count_items(&client, &["/workers/mail-dead-letter"]).await.len(), 1);
+}
+
+async fn wait_for_finding(console: &Console, code: &str, queue: &str) -> Finding {
+    eventually(&format!("{code} at {queue}"), TIMEOUT, async || {
+        let list: FindingList = console.get_json("/clusters/test/findings").await;
+        let is =
+            |one: &Finding| one.code == code && one.about.path().is_some_and(|path| path.as_str() == queue);
+        list.rows.iter().find(|one| is(one)).cloned().ok_or(list.rows)
+    })
+    .await
+}
+
+/// The item has changed since the operator saw it.
+async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) {
+    let seen = console.wait_for_items(queue, 1).await.remove(0);
+    assert_eq!(seen.preview.0, data.as_bytes());
+    wait_for_finding(console, "poison_loop", queue).await;
+    let seen = console.wait_for_items(queue, 1).await.remove(0);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let (_, executed) = console.execute_action(&dead_letter_action(&seen)).await;
+    let letter = executed.created.expect("the item was moved");
+    assert_eq!(letter.parent(), ZnodePath::parse(&format!("{queue}-dead-letter")).ok());
+    let letter = console.wait_for_items(&format!("{queue}-dead-letter"), 1).await.remove(0);
+    let origin = letter.dead_letter_origin.expect("the origin of the item");
+    let log: AuditAction = console.get_json(&format!("/audit/{}", executed.audit_id)).await;
+    let end = log.lines.last().expect("an outcome");
+    assert_eq!(end.path, Some(origin.origin.to_string()), "the log has the item's last znode");
+    assert_eq!(end.identity.map(|identity| identity.czxid), Some(origin.czxid));
+}

@@ -1,0 +1,326 @@
+//! Hostile configurations, connections, headers and frames.
+
+use std::time::{Duration, Instant};
+
+use harness::console::{run_command, run_with_config, serve_arguments};
+use harness::stream::StreamClient;
+use harness::user::{PASSWORD, users_config};
+use harness::{Console, Fixture, TIMEOUT, User, eventually, write_private_file};
+use reqwest::header::HeaderMap;
+use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio_tungstenite::tungstenite::Message;
+use zooscope_protocol::codec::Codec;
+use zooscope_protocol::{RefusalCode, Role, View};
+
+use crate::auth::start_with_users;
+
+/// A self-signed certificate for `localhost`.
+struct TlsFiles {
+    folder: tempfile::TempDir,
+    pem: String,
+}
+
+impl TlsFiles {
+    fn new() -> Self {
+        let made =
+            rcgen::generate_simple_self_signed(vec!["localhost".to_owned(), "127.0.0.1".to_owned()]).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let pem = made.cert.pem();
+        std::fs::write(folder.path().join("crt"), &pem).unwrap();
+        write_private_file(folder.path(), "key", &made.signing_key.serialize_pem());
+        Self { folder, pem }
+    }
+
+    fn config(&self) -> String {
+        let at = |name: &str| self.folder.path().join(name).display().to_string();
+        format!("[tls]\ncertificate = '{}'\nkey = '{}'\n", at("crt"), at("key"))
+    }
+}
+
+#[tokio::test]
+async fn insecure_config_is_refused_at_start() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let tls = TlsFiles::new();
+    let (tls, users) = (tls.config(), users_config(&[("bob", Role::Admin, false)]));
+    let folder = tempfile::tempdir().unwrap();
+    let hosts = "allowed_hosts = ['console.example']\n";
+    let proxies = "trusted_proxies = ['10.0.0.1/32']\n";
+    let weak_hash = users.replace("$argon2id$v=19$m=19456", "$argon2id$v=19$m=1024");
+    // The configuration, and a part of the error message, or nothing if it is valid.
+    let configurations: Vec<(String, &str)> = vec![
+        (String::new(), ""),
+        ("listen = '[::1]:9180'".into(), ""),
+        ("listen = '0.0.0.0:9180'".into(), "listen: "),
+        ("listen = '[::]:9180'".into(), "listen: "),
+        ("listen = '10.0.0.5:9180'".into(), "listen: "),
+        ("listen = '[::ffff:10.0.0.5]:9180'".into(), "listen: "),
+        (format!("listen = '0.0.0.0:9180'\n{tls}"), "auth.mode"),
+        (format!("listen = '0.0.0.0:9180'\n{users}"), "[tls]"),
+        (format!("listen = '0.0.0.0:9180'\n{users}{tls}"), "allowed_hosts"),
+        (format!("listen = '0.0.0.0:9180'\n{hosts}{users}{tls}"), ""),
+        (format!("listen = '0.0.0.0:9180'\n{hosts}{proxies}{users}"), ""),
+        (proxies.to_owned(), "trusted_proxies: "),
+        ("trusted_proxies = ['10.0.0.1']".into(), "mask"),
+        ("trusted_proxies = ['2001:db8::1']".into(), "mask"),
+        (users.clone(), ""),
+        (weak_hash, "weak hash"),
+        ("[auth]\nmode = 'static'".into(), "auth.user"),
+        (
+            "[auth]\nmode = 'none'\n[[auth.user]]\nname='a'\npassword='admin'\nrole='admin'".into(),
+            "hash-password",
+        ),
+        ("[auth]\nmode = 'proxy'".into(), "auth.proxy"),
+        ("[auth]\nmode = 'oidc'".into(), "auth.oidc"),
+        ("[auth]\nmode = 'everybody'".into(), "auth.mode"),
+        ("[tls]\ncertificate = '/nowhere/crt'\nkey = '/nowhere/key'".into(), "tls.certificate"),
+        (format!("{users}[[policy]]\npath = '/a'\nrequire = {{ approvals = 1 }}"), ""),
+        ("[[policy]]\npath = '/a'\nrequire = { approvals = 1 }".into(), "policy.require"),
+        ("[[policy]]\npath = '/a'\nrequire = { step_up = '5m' }".into(), "policy.require"),
+    ];
+    for (toml, expected) in &configurations {
+        let (code, output) = run_with_config("check-config", toml).await;
+        assert_eq!(code, Some(if expected.is_empty() { 0 } else { 2 }), "{toml}: {output}");
+        assert!(output.contains(expected), "{toml}: {output}");
+        assert!(!output.contains("$argon2id"), "no hash is printed: {output}");
+        if !expected.is_empty() {
+            assert_eq!(run_with_config("serve", toml).await.0, Some(2), "{toml}");
+        }
+    }
+    let path = write_private_file(folder.path(), "open.toml", &users);
+    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
+    let (code, output) = run_command(&["check-config", "--config", path.to_str().unwrap()]).await;
+    assert!(code == Some(2) && output.contains("chmod 600"), "{output}");
+}
+
+#[tokio::test]
+async fn console_with_certificate_speaks_only_tls() {
+    let tls = TlsFiles::new();
+    let root = reqwest::Certificate::from_pem(tls.pem.as_bytes()).unwrap();
+    let toml = format!("{}{}", users_config(&[("bob", Role::Admin, false)]), tls.config());
+    let client = reqwest::Client::builder().tls_certs_only([root]);
+    let console =
+        Console::start_with_client(serve_arguments(&["test=127.0.0.1:1"], &[]), &toml, client).await;
+    assert!(console.url("").starts_with("https://"));
+    let (bob, reply) = User::try_sign_in(&console, "bob", PASSWORD).await.unwrap();
+    let cookie = reply.headers["set-cookie"].to_str().unwrap();
+    assert!(
+        cookie.starts_with("__Host-zooscope=") && cookie.contains("Secure") && cookie.contains("Path=/"),
+        "{cookie}"
+    );
+    assert!(!cookie.contains("Domain"), "{cookie}");
+    let session = bob.get("/session").await;
+    assert_eq!(session.status, 200);
+    assert!(session.headers["strict-transport-security"].to_str().unwrap().starts_with("max-age="));
+    // An Origin without TLS is foreign.
+    let plain = format!("http://{}", console.address());
+    let foreign =
+        bob.request("POST", "/logout").header("origin", &plain).header("x-zooscope", "1").json(&json!({}));
+    assert_eq!(console.send(foreign).await.problem().code, RefusalCode::ForeignRequest);
+    assert!(reqwest::get(&plain).await.is_err(), "HTTP without TLS fails");
+}
+
+#[tokio::test]
+async fn every_response_has_security_headers() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let console = &fixture.console;
+    let [vic, bob] = User::sign_in_each(console, ["vic", "bob"]).await;
+    let client = reqwest::Client::new();
+    let page = async |path: &str| console.send(client.get(console.url(path))).await;
+    let long = "a".repeat(20_000);
+    let foreign_host = console.request("GET", "/clusters").header("host", "evil.example");
+    let kinds = [
+        ("page", page("/").await, 200),
+        ("screen", page("/c/test/locks").await, 200),
+        ("no page", page("/nowhere.js").await, 404),
+        ("health", page("/healthz").await, 200),
+        ("not signed in", console.get("/clusters").await, 401),
+        ("answer", bob.get("/clusters").await, 200),
+        ("no address", bob.get("/nowhere").await, 404),
+        ("no method", bob.post("/clusters", &json!({})).await, 405),
+        ("bad request", bob.get("/clusters/test/locks?limit=-1").await, 400),
+        ("forbidden", vic.post("/freeze", &json!({"on": true, "reason": "no reason"})).await, 403),
+        ("wrong body", bob.post("/freeze", &json!({"on": "perhaps"})).await, 400),
+        ("too long", bob.post("/freeze", &json!({"on": true, "reason": "x".repeat(70_000)})).await, 413),
+        ("foreign host", console.send(foreign_host).await, 421),
+        ("wrong login", User::try_sign_in(console, "bob", "wrong").await.unwrap_err(), 401),
+        ("long login", console.post("/login", &json!({"user": "a", "password": long})).await, 413),
+    ];
+    let common: HeaderMap = HeaderMap::from_iter(
+        [
+            ("x-content-type-options", "nosniff"),
+            ("referrer-policy", "no-referrer"),
+            ("cross-origin-opener-policy", "same-origin"),
+            ("cross-origin-resource-policy", "same-origin"),
+        ]
+        .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())),
+    );
+    for (kind, reply, status) in &kinds {
+        assert_eq!(reply.status, *status, "{kind}: {}", reply.text);
+        for (name, value) in &common {
+            assert_eq!(reply.headers.get(name), Some(value), "{kind}: {name}");
+        }
+        let policy = reply.headers["content-security-policy"].to_str().unwrap();
+        for part in [
+            "default-src 'none'",
+            "script-src 'self' 'wasm-unsafe-eval'",
+            "frame-ancestors 'none'",
+            "base-uri 'none'",
+            "require-trusted-types-for 'script'",
+            "trusted-types default",
+        ] {
+            assert!(policy.contains(part), "{kind}: {policy}");
+        }
+        assert!(!policy.contains("unsafe-inline") && !policy.contains("'unsafe-eval'"), "{kind}: {policy}");
+        let foreign = reply.headers.keys().find(|name| name.as_str().starts_with("access-control-"));
+        assert_eq!(foreign, None, "{kind}: no cross-origin access");
+        assert!(!reply.headers.contains_key("strict-transport-security"), "{kind}: only with TLS");
+        if reply.media_type.contains("json") {
+            assert_eq!(reply.headers["cache-control"], "no-store", "{kind}");
+        }
+        assert!(!reply.headers.contains_key("server"), "{kind}");
+        assert!(!reply.text.contains("evil.example"), "{kind}: the host is not repeated");
+    }
+}
+
+#[tokio::test]
+async fn slow_or_long_headers_do_not_block_others() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let console = &fixture.console;
+    let mut slow = Vec::new();
+    for _ in 0..200 {
+        let mut socket = TcpStream::connect(console.address()).await.unwrap();
+        socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX-Slow: ").await.unwrap();
+        slow.push(socket);
+    }
+    let start = Instant::now();
+    assert_eq!(console.get("/clusters").await.status, 200);
+    assert!(start.elapsed() < Duration::from_secs(8), "other requests are not blocked");
+    for mut socket in slow {
+        let ended = tokio::time::timeout(Duration::from_secs(20), async {
+            let mut answer = Vec::new();
+            socket.read_to_end(&mut answer).await.ok();
+        });
+        assert!(ended.await.is_ok(), "a slow connection is closed");
+    }
+    assert!(start.elapsed() < Duration::from_secs(20));
+    let send = async |request: Vec<u8>| {
+        let mut socket = TcpStream::connect(console.address()).await.unwrap();
+        socket.write_all(&request).await.ok();
+        let mut answer = Vec::new();
+        tokio::time::timeout(Duration::from_secs(20), socket.read_to_end(&mut answer))
+            .await
+            .expect("it ends")
+            .ok();
+        String::from_utf8_lossy(&answer).lines().next().unwrap_or_default().to_owned()
+    };
+    let long = format!("GET / HTTP/1.1\r\nHost: localhost\r\nX-Long: {}\r\n\r\n", "a".repeat(40_000));
+    let many = format!("GET / HTTP/1.1\r\nHost: localhost\r\n{}\r\n", "X-Many: 1\r\n".repeat(150));
+    for (request, what) in [(long.into_bytes(), "long"), (many.into_bytes(), "many")] {
+        let line = send(request).await;
+        assert!(line.contains(" 431 ") || line.is_empty(), "{what}: {line}");
+    }
+    for request in [
+        &b"GET / HTTP/1.1\r\n\r\n"[..],
+        b"GET / HTTP/1.1\r\nHost: localhost\r\nHost: localhost\r\nConnection: close\r\n\r\n",
+        b"GET http://evil.example/ HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n",
+        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+        b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03",
+    ] {
+        let line = send(request.to_vec()).await;
+        assert!(!line.contains(" 200 "), "{:?}: {line}", String::from_utf8_lossy(request));
+    }
+    assert_eq!(console.get("/clusters").await.status, 200);
+}
+
+#[tokio::test]
+async fn sign_in_flood_uses_bounded_memory() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let console = &fixture.console;
+    let bob = User::sign_in(console, "bob").await;
+    let before = console.resident_kib();
+    let flood = async {
+        let tries = (0..300).map(|index| {
+            let login = json!({"user": format!("nobody{index}"), "password": "wrong wrong"});
+            async move { console.post("/login", &login).await.status }
+        });
+        futures::future::join_all(tries).await
+    };
+    let served = async {
+        let mut longest = Duration::ZERO;
+        for _ in 0..20 {
+            let start = Instant::now();
+            assert_eq!(bob.get("/session").await.status, 200);
+            longest = longest.max(start.elapsed());
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        longest
+    };
+    let (statuses, longest) = tokio::join!(flood, served);
+    assert!(statuses.iter().all(|status| matches!(status, 401 | 429 | 503)), "{statuses:?}");
+    assert!(statuses.contains(&429) || statuses.contains(&503), "some attempts are refused");
+    assert!(longest < Duration::from_secs(10), "other users are served: {longest:?}");
+    if let (Some(before), Some(after)) = (before, console.resident_kib()) {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from) as u64;
+        let most = before + cores * 19_456 + 48 * 1024;
+        assert!(after < most, "{before} KiB before, {after} KiB after");
+    }
+}
+
+#[tokio::test]
+async fn oversized_frame_closes_stream() {
+    let Some(fixture) = Fixture::start().await else { return };
+    for codec in Codec::ALL {
+        let mut stream = StreamClient::open_with_codec(&fixture.console, codec).await;
+        stream.send_raw(Message::Text(" ".repeat(Codec::MAX_CLIENT_BYTES + 1).into())).await;
+        let (_, code) = stream.wait_until_closed(Duration::from_secs(5)).await;
+        assert!(code.is_none_or(|code| code == 1009), "{code:?}");
+    }
+    // Compression is not accepted, because a small frame could become a large one.
+    let mut socket = TcpStream::connect(fixture.console.address()).await.unwrap();
+    let request = format!(
+        "GET /api/v1/clusters/test/stream HTTP/1.1\r\nHost: {0}\r\nOrigin: http://{0}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Protocol: zooscope.v1.json\r\n\
+         Sec-WebSocket-Extensions: permessage-deflate; client_max_window_bits\r\n\r\n",
+        fixture.console.address()
+    );
+    socket.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = vec![0; 4_096];
+    let read = socket.read(&mut answer).await.unwrap();
+    let answer = String::from_utf8_lossy(&answer[..read]).to_lowercase();
+    assert!(answer.contains(" 101 ") && !answer.contains("sec-websocket-extensions"), "{answer}");
+}
+
+#[tokio::test]
+async fn streams_per_user_are_limited() {
+    let Some(fixture) = start_with_users("[limits]\nstreams_per_person = 2\n").await else { return };
+    let ann = User::sign_in(&fixture.console, "ann").await;
+    let (mut first, mut second) = (ann.stream(Codec::Json).await, ann.stream(Codec::Json).await);
+    // A stream counts once its first frame has been sent.
+    for stream in [&mut first, &mut second] {
+        let id = stream.subscribe(View::Overview).await;
+        stream.wait_for(id, TIMEOUT, "the stream is active", |_| true).await;
+    }
+    let (reason, _) = ann.stream(Codec::Json).await.wait_until_closed(Duration::from_secs(5)).await;
+    assert!(reason.unwrap().contains("too many"));
+    let id = first.subscribe(View::Status).await;
+    first.wait_for(id, TIMEOUT, "open streams continue", |_| true).await;
+    drop(first);
+    let bob = User::sign_in(&fixture.console, "bob").await;
+    let mut other = bob.stream(Codec::Json).await;
+    let id = other.subscribe(View::Overview).await;
+    other.wait_for(id, TIMEOUT, "the limit applies to each user", |_| true).await;
+    let mut again = eventually("a closed stream makes room", TIMEOUT, async || {
+        let mut again = ann.stream(Codec::Json).await;
+        // If the limit is still reached, the console closes the stream.
+        let closed = tokio::time::timeout(Duration::from_secs(2), again.wait_until_closed(TIMEOUT));
+        match closed.await {
+            Err(_) => Ok(again),
+            Ok(reported) => Err(reported),
+        }
+    })
+    .await;
+    let id = again.subscribe(View::Overview).await;
+    again.wait_for(id, TIMEOUT, "the stream is active", |_| true).await;
+}

@@ -1,0 +1,212 @@
+//! The recorded past, compared with what the clients reported at the time.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use harness::stream::StreamClient;
+use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, wait_for_children};
+use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, User, eventually};
+use serde_json::json;
+use zookeeper_client::Client;
+use zooscope::clock;
+use zooscope_protocol::api::LockBody;
+use zooscope_protocol::history::{HistoryStep, LockTimeline, RecordedPeriod, RecordingGap};
+use zooscope_protocol::{Content, Lock, RefusalCode, Timestamp, View, ZnodePath};
+
+use crate::auth::start_with_users;
+
+const LOCK: &str = "/past/lock";
+
+/// The sessions of the clients in the order in which they hold and wait.
+#[derive(Debug)]
+struct Moment {
+    at: Timestamp,
+    sessions: Vec<String>,
+}
+
+/// Waits until the console records without a gap.
+async fn wait_for_recording(console: &Console) -> RecordedPeriod {
+    eventually("the console records", TIMEOUT, async || {
+        let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
+        let is_recording = period.since.is_some() && period.gaps.iter().all(|gap| gap.until.is_some());
+        if is_recording { Ok(period) } else { Err(period) }
+    })
+    .await
+}
+
+async fn lock_at(console: &Console, at: Timestamp) -> Lock {
+    let address = format!("/clusters/test/locks/at?path={LOCK}&at={at}");
+    console.get_json::<LockBody>(&address).await.lock
+}
+
+fn sessions(lock: &Lock) -> Vec<String> {
+    let members = lock.holders.iter().chain(&lock.waiters);
+    members.filter_map(|member| Some(member.session?.to_string())).collect()
+}
+
+async fn sessions_at(console: &Console, at: Timestamp) -> Vec<String> {
+    sessions(&lock_at(console, at).await)
+}
+
+/// The first client releases the lock and queues again. Notes a random moment after that, when a running console has seen it.
+async fn pass_on(
+    console: Option<&Console>,
+    kazoo: &Peer,
+    observer: &Client,
+    clients: &mut VecDeque<(&str, String)>,
+) -> Moment {
+    let (first, session) = clients.pop_front().unwrap();
+    kazoo.release(first).await.unwrap();
+    kazoo.wait_for_state(clients[0].0, ObjectState::Holding).await;
+    kazoo.start_acquiring(first).await;
+    clients.push_back((first, session));
+    wait_for_children(observer, LOCK, clients.len()).await;
+    let expected: Vec<String> = clients.iter().map(|(_, session)| session.clone()).collect();
+    if let Some(console) = console {
+        eventually("the console shows the change", TIMEOUT, async || {
+            let shown = console.lock(LOCK).await.map(|body| sessions(&body.lock));
+            if shown.as_ref() == Some(&expected) { Ok(()) } else { Err(shown) }
+        })
+        .await;
+    }
+    let pause = 300 + clock::now().0.unsigned_abs() % 500;
+    tokio::time::sleep(Duration::from_millis(pause)).await;
+    let at = clock::now();
+    let report = kazoo.report().await;
+    assert_eq!(report.holders(LOCK), expected[..1].iter().cloned().collect());
+    assert_eq!(report.waiters(LOCK), expected[1..].iter().cloned().collect());
+    Moment { at, sessions: expected }
+}
+
+#[tokio::test]
+async fn past_matches_clients_even_after_crash() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let observer = fixture.client().await;
+    wait_for_recording(&fixture.console).await;
+    let names = ["a", "b", "c", "d"];
+    let mut clients = VecDeque::new();
+    for name in names {
+        clients.push_back((name, kazoo.create_client(name, "Lock", LOCK, json!({})).await));
+    }
+    kazoo.queue_up(&observer, LOCK, &names).await;
+    eventually("the servers report the clients", TIMEOUT, async || {
+        let holder = fixture.console.wait_for_holder(LOCK).await;
+        holder.client.ok_or(holder.name)
+    })
+    .await;
+    let mut expected_holders = vec![clients[0].1.clone()];
+    let mut moments = Vec::new();
+    for _ in 0..10 {
+        moments.push(pass_on(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
+    }
+    for Moment { at, sessions } in &moments {
+        assert_eq!(sessions_at(&fixture.console, *at).await, *sessions, "at {at}");
+    }
+    assert!(lock_at(&fixture.console, moments[9].at).await.holders[0].client.is_some());
+
+    let timeline: LockTimeline =
+        fixture.console.get_json(&format!("/clusters/test/history/lock?path={LOCK}")).await;
+    let mut holders: Vec<_> =
+        timeline.contenders.iter().filter(|contender| contender.acquired.is_some()).collect();
+    holders.sort_by_key(|contender| contender.acquired);
+    let holders: Vec<String> = holders.iter().map(|holder| holder.session.unwrap().to_string()).collect();
+    expected_holders.extend(moments.iter().map(|moment| moment.sessions[0].clone()));
+    assert_eq!(holders, expected_holders);
+    assert_eq!(timeline.durations.acquisitions, 11);
+    let held = timeline.durations.held.unwrap();
+    assert!((300..10_000).contains(&held.p50_ms), "{held:?}");
+
+    let mut stream = StreamClient::open(&fixture.console).await;
+    let view = View::Lock { path: ZnodePath::parse(LOCK).unwrap() };
+    let id = stream.subscribe_at(view, Some(moments[3].at)).await;
+    let shows_holder = |content: &Content| match content {
+        Content::Lock(detail) => detail.holders[0].session.unwrap().to_string() == moments[3].sessions[0],
+        _ => false,
+    };
+    stream.wait_for(id, TIMEOUT, "the holder at that time", shows_holder).await;
+    drop(stream);
+
+    // Changes of the last second are lost.
+    tokio::time::sleep(Duration::from_millis(2_500)).await;
+    fixture.console.kill();
+    let missed = pass_on(None, &kazoo, &observer, &mut clients).await;
+    fixture.console.restart().await;
+    fixture.console.wait_until_live(TIMEOUT).await;
+    let period = wait_for_recording(&fixture.console).await;
+    let covers = |gap: &RecordingGap| gap.since <= missed.at && gap.until > Some(missed.at);
+    assert!(period.gaps.iter().any(covers), "{period:?}");
+    let last_known = &moments[9].sessions;
+    assert_eq!(sessions_at(&fixture.console, missed.at).await, *last_known, "the last known state");
+    moments.push(pass_on(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
+    for Moment { at, sessions } in &moments {
+        assert_eq!(sessions_at(&fixture.console, *at).await, *sessions, "at {at}, after the crash");
+    }
+}
+
+#[tokio::test]
+async fn hidden_lock_has_no_past() {
+    const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
+    let Some(fixture) = start_with_users(RULES).await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let [vic, bob] = User::sign_in_each(&fixture.console, ["vic", "bob"]).await;
+    for (name, path) in [("a", "/hidden/lock"), ("b", "/open/lock")] {
+        kazoo.create_client(name, "Lock", path, json!({})).await;
+        kazoo.hold(name).await;
+    }
+    let timeline = "/clusters/test/history/lock?path=/hidden/lock";
+    for address in [timeline, "/clusters/test/history/lock?path=/open/lock"] {
+        eventually("the lock is recorded", TIMEOUT, async || bob.get(address).await.result::<LockTimeline>())
+            .await;
+    }
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    let at = clock::now();
+    let step = format!("/clusters/test/history/step?to=next&at={at}");
+    kazoo.release("a").await.unwrap();
+    eventually("the release is recorded", TIMEOUT, async || {
+        let next: HistoryStep = bob.get_json(&step).await;
+        next.at.ok_or(())
+    })
+    .await;
+    assert_eq!(vic.get_json::<HistoryStep>(&step).await.at, None, "nothing else has changed");
+    for view in ["locks", "queues", "sessions", "waits", "findings", "deadlocks"] {
+        let address = format!("/clusters/test/{view}?at={at}");
+        let (seen, all) = (vic.get(&address).await, bob.get(&address).await);
+        assert_eq!((seen.status, all.status), (200, 200), "{view}: {}", seen.text);
+        assert!(!seen.text.contains("hidden"), "{view}: {}", seen.text);
+        assert_eq!(
+            all.text.contains("hidden"),
+            ["locks", "sessions"].contains(&view),
+            "{view}: {}",
+            all.text
+        );
+    }
+    let lock = format!("/clusters/test/locks/at?path=/hidden/lock&at={at}");
+    for address in [timeline, lock.as_str()] {
+        assert_eq!(vic.get(address).await.problem().code, RefusalCode::NoLock, "{address}");
+    }
+    assert_eq!(bob.get(&lock).await.status, 200);
+}
+
+#[tokio::test]
+async fn oldest_file_is_deleted_when_recording_is_too_large() {
+    let Some(zookeeper) = zookeeper::start(zookeeper::options()).await else { return };
+    let client = zookeeper::client(&zookeeper.connect()).await;
+    // Everything in the directory of a lock is recorded, and copied to each new file.
+    let prefix = format!("note-{}", "x".repeat(60));
+    zookeeper::create_children(&client, "/large/lock", &prefix, 6_000, b"").await;
+    client.create(&format!("/large/lock/{}", kazoo_contender(0)), b"", &EPHEMERAL).await.unwrap();
+    let config = "[history]\nmax_mib = 1\n";
+    let mut console = Console::start_with_config(&zookeeper.connect(), config).await;
+    let first = wait_for_recording(&console).await.since;
+    let file = |number: u32| console.data_dir().join(format!("history/test/{number:06}.db"));
+    let files = [1, 2, 3].map(file);
+    for started in &files[1..] {
+        assert!(files[0].exists() && !started.exists());
+        console.restart().await;
+        wait_for_recording(&console).await;
+        assert!(started.exists());
+    }
+    assert!(!files[0].exists(), "two files are larger than 1 MiB");
+    assert!(wait_for_recording(&console).await.since > first);
+}

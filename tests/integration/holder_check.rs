@@ -1,0 +1,99 @@
+//! A client that waits for another one is not the holder. The console asks the servers for watches before a forced
+//! release.
+
+use std::collections::BTreeSet;
+
+use harness::zookeeper::{self, Options, options};
+use harness::{Fixture, ObjectState, TIMEOUT, eventually};
+use serde_json::json;
+use zooscope_protocol::{Plan, RefusalCode};
+
+use crate::kazoo_recipes::fixture;
+use crate::lock_fixture::{LockFixture, clause_codes, release_action};
+
+async fn plan_release(fixture: &LockFixture, path: &str, holder: &str) -> Result<Plan, RefusalCode> {
+    let member = eventually(&format!("{holder} is shown as the holder"), TIMEOUT, async || {
+        let lock = fixture.console().lock(path).await;
+        let first = lock.and_then(|lock| lock.lock.holders.into_iter().next());
+        first.filter(|member| member.identity.as_deref() == Some(holder)).ok_or("another, or nobody")
+    })
+    .await;
+    fixture.console().plan(&release_action(&member)).await.map_err(|problem| problem.code)
+}
+
+fn holder_warnings(plan: &Plan) -> Vec<&str> {
+    clause_codes(plan).into_iter().filter(|code| code.starts_with("holder_")).collect()
+}
+
+#[tokio::test]
+async fn misread_lock_is_not_released() {
+    let Some(fixture) = fixture().await else { return };
+    let Some(other) = fixture.base.kazoo().await else { return };
+    let path = "/misread/takeover";
+    for (peer, client) in [(&fixture.peer, "old"), (&fixture.peer, "newer"), (&other, "newest")] {
+        peer.create_client(client, "Takeover", path, json!({})).await;
+        peer.hold(client).await;
+    }
+    for client in ["old", "newer"] {
+        fixture.peer.wait_for_state(client, ObjectState::Waiting).await;
+    }
+    assert_eq!(plan_release(fixture, path, "old").await.unwrap_err(), RefusalCode::HolderWaits);
+    // The next client takes over.
+    drop(other);
+    fixture.peer.wait_for_state("newer", ObjectState::Holding).await;
+    assert_eq!(plan_release(fixture, path, "old").await.unwrap_err(), RefusalCode::HolderWaits);
+    fixture.peer.release("newer").await.unwrap();
+    fixture.peer.wait_for_state("old", ObjectState::Holding).await;
+    let plan = eventually("the last candidate can be released", TIMEOUT, async || {
+        plan_release(fixture, path, "old").await
+    })
+    .await;
+    assert_eq!(holder_warnings(&plan), [""; 0]);
+    fixture.peer.release("old").await.unwrap();
+}
+
+#[tokio::test]
+async fn true_holder_is_never_refused() {
+    let Some(fixture) = fixture().await else { return };
+    let Some(other) = fixture.base.kazoo().await else { return };
+    let (path, peer) = ("/true-holder/lock", &fixture.peer);
+    let observer = fixture.observer().await;
+    let line = [(peer, "first"), (&other, "second"), (peer, "third"), (peer, "fourth")];
+    for (ahead, (peer, client)) in line.into_iter().enumerate() {
+        peer.create_client(client, "Lock", path, json!({})).await;
+        peer.start_acquiring(client).await;
+        zookeeper::wait_for_children(&observer, path, ahead + 1).await;
+    }
+    peer.wait_for_state("first", ObjectState::Holding).await;
+    // kazoo leaves the watch of a thread that has given up.
+    peer.create("first", "impatient", "Lock", path, json!({"timeout": 0.3})).await;
+    peer.start_acquiring("impatient").await;
+    peer.wait_for_state("impatient", ObjectState::Idle).await;
+    let (session, watches) = (fixture.session_of("first").await, fixture.watches().await);
+    let left = |(watched, sessions): (&String, &BTreeSet<String>)| {
+        watched.starts_with(path) && sessions.contains(&session)
+    };
+    assert!(watches.iter().any(left), "{watches:?}");
+    assert_eq!(plan_release(fixture, path, "first").await.as_ref().map(holder_warnings), Ok(vec![]));
+
+    peer.release("first").await.unwrap();
+    other.wait_for_state("second", ObjectState::Holding).await;
+    assert_eq!(plan_release(fixture, path, "second").await.as_ref().map(holder_warnings), Ok(vec![]));
+    drop(other);
+    peer.wait_for_state("third", ObjectState::Holding).await;
+    assert_eq!(plan_release(fixture, path, "third").await.as_ref().map(holder_warnings), Ok(vec![]));
+    for client in ["third", "fourth"] {
+        peer.release(client).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn plan_warns_when_watches_are_unavailable() {
+    let extra = vec!["4lw.commands.whitelist=srvr".to_owned()];
+    let Some(fixture) = Fixture::start_with(Options { extra, ..options() }, "").await else { return };
+    let Some(peer) = fixture.kazoo().await else { return };
+    let fixture = LockFixture { base: fixture, peer };
+    fixture.queue_contenders("/hidden-watches", &["Lock"; 2], json!({})).await;
+    let plan = plan_release(&fixture, "/hidden-watches", "/hidden-watches#0").await.unwrap();
+    assert_eq!(holder_warnings(&plan), ["holder_unchecked"]);
+}

@@ -1,0 +1,213 @@
+//! Incidents, their alerts, and the contention map.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use harness::console::run_with_config;
+use harness::zookeeper::{free_port, options};
+use harness::{Fixture, Peer, TIMEOUT, User, eventually, write_private_file};
+use parking_lot::Mutex;
+use reqwest::header::ACCEPT;
+use ring::hmac;
+use serde_json::{Value, json};
+use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
+use zooscope_protocol::{RefusalCode, Severity};
+
+use crate::auth::start_with_users;
+use crate::lock_fixture::release_action;
+
+/// A wait is a warning after a second.
+const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n";
+/// An incident opens and closes ten seconds after its finding.
+const INCIDENT_TIMEOUT: Duration = Duration::from_secs(40);
+const ALERT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// An HTTP server that keeps the headers and bodies of all requests.
+#[derive(Debug, Clone, Default)]
+struct AlertReceiver(Arc<Mutex<Vec<(HeaderMap, String)>>>);
+
+impl AlertReceiver {
+    async fn start(port: u16) -> Self {
+        let receiver = Self::default();
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
+        let router = Router::new().fallback(keep_request).with_state(receiver.clone());
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        receiver
+    }
+
+    fn messages(&self) -> Vec<Value> {
+        self.0.lock().iter().map(|(_, body)| serde_json::from_str(body).unwrap()).collect()
+    }
+
+    async fn wait_for_messages(&self, count: usize, limit: Duration) -> Vec<Value> {
+        eventually(&format!("{count} alerts arrive"), limit, async || {
+            let messages = self.messages();
+            if messages.len() >= count { Ok(messages) } else { Err(messages) }
+        })
+        .await
+    }
+}
+
+async fn keep_request(State(receiver): State<AlertReceiver>, headers: HeaderMap, body: String) -> StatusCode {
+    receiver.0.lock().push((headers, body));
+    StatusCode::NO_CONTENT
+}
+
+fn unused_port() -> u16 {
+    free_port(IpAddr::from([127, 0, 0, 1])).unwrap()
+}
+
+/// Returns the session of the waiter. The clients are named `PATH#holder` and `PATH#waiter`.
+async fn block_lock(kazoo: &Peer, path: &str) -> String {
+    let (holder, waiter) = (format!("{path}#holder"), format!("{path}#waiter"));
+    kazoo.create_client(&holder, "Lock", path, json!({})).await;
+    kazoo.hold(&holder).await;
+    let session = kazoo.create_client(&waiter, "Lock", path, json!({})).await;
+    kazoo.start_acquiring(&waiter).await;
+    session
+}
+
+#[tokio::test]
+async fn long_wait_is_alerted_once_and_resolved() {
+    let (port, folder, secret) = (unused_port(), tempfile::tempdir().unwrap(), "a shared secret");
+    let secret_file = write_private_file(folder.path(), "secret", secret);
+    let alert = format!(
+        "[[alert]]\nurl = 'http://127.0.0.1:{port}/hook'\nsecret_file = '{}'\n",
+        secret_file.display()
+    );
+    let Some(mut fixture) = Fixture::start_with(options(), &format!("{THRESHOLDS}{alert}")).await else {
+        return;
+    };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let waiter = block_lock(&kazoo, "/locks/pay").await;
+    let console = &fixture.console;
+    let incident = eventually("an incident opens", INCIDENT_TIMEOUT, async || {
+        let page: IncidentPage = console.get_json("/clusters/test/incidents?open=true&path=/locks").await;
+        page.items.into_iter().next().ok_or(page.open)
+    })
+    .await;
+    assert_eq!((incident.code.as_str(), incident.severity), ("waiting_long", Severity::Warn));
+    assert!(incident.sessions.iter().any(|session| session.to_string() == waiter), "{incident:?}");
+    eventually("the wait is in the contention map", TIMEOUT, async || {
+        let map: ContentionMap = console.get_json("/clusters/test/history/contention?by=session").await;
+        let is_there = map.rows.iter().any(|row| row.name == waiter && row.blocked_ms >= 5_000);
+        if is_there { Ok(()) } else { Err(map.rows) }
+    })
+    .await;
+
+    // Until now, nobody listens there.
+    let receiver = AlertReceiver::start(port).await;
+    let opened = receiver.wait_for_messages(1, ALERT_TIMEOUT).await.remove(0);
+    assert_eq!((&opened["event"], &opened["about"]), (&json!("opened"), &json!({"lock": "/locks/pay"})));
+    let link = console.url("/c/test/lock?path=%2Flocks%2Fpay&at=");
+    assert!(opened["url"].as_str().unwrap().starts_with(&link), "{opened}");
+    let (headers, body) = receiver.0.lock()[0].clone();
+    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()), body.as_bytes());
+    let tag: String = tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(headers["x-zooscope-signature"], format!("sha256={tag}").as_str());
+
+    fixture.console.restart().await;
+    let console = &fixture.console;
+    console.wait_until_live(TIMEOUT).await;
+    let holder = console.wait_for_holder("/locks/pay").await;
+    console.execute_action(&release_action(&holder)).await;
+    let resolved = receiver.wait_for_messages(2, INCIDENT_TIMEOUT).await;
+    assert_eq!(resolved.len(), 2, "the restart causes no alert: {resolved:?}");
+    assert_eq!((&resolved[1]["event"], &resolved[1]["incident"]), (&json!("resolved"), &opened["incident"]));
+
+    let address = format!("/clusters/test/incidents/{}", incident.id);
+    let ended: Incident = console.get_json(&address).await;
+    assert!(ended.until > Some(ended.since) && ended.since == incident.since, "{ended:?}");
+    let notes: Vec<&str> = ended.actions.iter().filter_map(|action| action.note.as_deref()).collect();
+    assert_eq!(notes, ["release by loopback: done; requested by a test"]);
+    let report = console.send(console.request("GET", &address).header(ACCEPT, "text/markdown")).await;
+    assert_eq!(report.media_type, "text/markdown");
+    assert!(
+        report.text.contains("waiting long, /locks/pay") && report.text.contains(notes[0]),
+        "{}",
+        report.text
+    );
+}
+
+#[tokio::test]
+async fn hidden_and_muted_incidents_cause_no_alert() {
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+    let config = format!(
+        "{THRESHOLDS}[[policy]]\npath = '/hidden/**'\ndeny = {{ viewer = ['view'] }}\n[[metric]]\npath = '/**'\n\
+         [[alert]]\nurl = 'http://127.0.0.1:{port}'\n"
+    );
+    let Some(fixture) = start_with_users(&config).await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let locks = ["/hidden/lock", "/open/lock"];
+    for lock in locks {
+        block_lock(&kazoo, lock).await;
+    }
+    let [vic, ann, bob] = User::sign_in_each(&fixture.console, ["vic", "ann", "bob"]).await;
+    let incidents = async |user: &User<'_>| user.get_json::<IncidentPage>("/clusters/test/incidents").await;
+    let all = eventually("both incidents open", INCIDENT_TIMEOUT, async || {
+        let page = incidents(&bob).await;
+        if page.open == 2 { Ok(page.items) } else { Err(page) }
+    })
+    .await;
+    let visible = incidents(&vic).await;
+    assert_eq!((visible.open, visible.items.len()), (1, 1));
+    assert_eq!(visible.items[0].about.to_string(), "/open/lock");
+    let hidden = all.iter().find(|incident| incident.id != visible.items[0].id).unwrap();
+    assert_eq!(vic.get(&format!("/clusters/test/incidents/{}", hidden.id)).await.status, 404);
+
+    let contention =
+        async |user: &User<'_>| user.get_json::<ContentionMap>("/clusters/test/history/contention").await;
+    eventually("both waits are in the contention map", TIMEOUT, async || {
+        let map = contention(&bob).await;
+        if map.rows.len() == 2 { Ok(()) } else { Err(map.rows) }
+    })
+    .await;
+    let map = contention(&vic).await;
+    assert_eq!((map.rows.len(), map.rows[0].name.as_str()), (1, "/open/lock"));
+    assert_eq!(map.total.iter().sum::<u64>(), map.rows[0].blocked_ms, "hidden locks are not in the total");
+    for (user, expected) in [(&vic, false), (&bob, true)] {
+        let request = reqwest::Client::new().get(fixture.console.url("/metrics"));
+        let metrics = fixture.console.send(request.header("cookie", user.cookie().unwrap())).await.text;
+        assert!(metrics.contains("path=\"/open/lock\""), "{metrics}");
+        assert_eq!(metrics.contains("hidden"), expected, "{metrics}");
+    }
+
+    receiver.wait_for_messages(1, ALERT_TIMEOUT).await;
+    let address = format!("/clusters/test/incidents/{}/mute", visible.items[0].id);
+    assert_eq!(vic.post(&address, &json!({"minutes": 5})).await.problem().code, RefusalCode::Forbidden);
+    assert_eq!(ann.post(&address, &json!({"minutes": 10_081})).await.problem().code, RefusalCode::BadRequest);
+    let muted: Incident = ann.post(&address, &json!({"minutes": 5})).await.json();
+    assert!(muted.muted_until.is_some() && muted.actions.len() == 1, "{muted:?}");
+    let audit: Value = bob.get_json("/audit?kind=mute&path=/open/lock&outcome=done").await;
+    assert_eq!(audit["items"][0]["who"], "ann", "{audit}");
+    for lock in locks {
+        kazoo.release(&format!("{lock}#holder")).await.unwrap();
+    }
+    eventually("both incidents close", INCIDENT_TIMEOUT, async || {
+        let page = incidents(&bob).await;
+        if page.open == 0 { Ok(()) } else { Err(page) }
+    })
+    .await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let messages = receiver.messages();
+    let subjects: Vec<&Value> = messages.iter().map(|message| &message["about"]["lock"]).collect();
+    assert_eq!(subjects, [&json!("/open/lock")]);
+}
+
+#[tokio::test]
+async fn test_alert_reports_whether_it_arrives() {
+    let port = unused_port();
+    let config = format!("[[alert]]\nurl = 'http://127.0.0.1:{port}/canary'\nformat = 'slack'\n");
+    let (code, output) = run_with_config("test-alert", &config).await;
+    assert!(code == Some(1) && output.contains("127.0.0.1") && !output.contains("canary"), "{output}");
+    let receiver = AlertReceiver::start(port).await;
+    let (code, output) = run_with_config("test-alert", &config).await;
+    assert_eq!(code, Some(0), "{output}");
+    assert!(receiver.messages()[0]["text"].as_str().unwrap().contains("This is a test"));
+    assert_eq!(run_with_config("test-alert", "read_only = true").await.0, Some(2), "there is no receiver");
+}

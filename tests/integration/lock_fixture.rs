@@ -1,0 +1,417 @@
+//! A ZooKeeper with a console and the clients of one library. Compares the console with the library and with the
+//! server's watches, and forces releases.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::OnceCell;
+use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::api::{LockBody, QueueBody};
+use zooscope_protocol::{Action, LockKind, Member, MemberState, Plan, SessionId};
+
+#[derive(Debug)]
+pub(crate) struct LockFixture {
+    pub(crate) base: Fixture,
+    pub(crate) peer: Peer,
+}
+
+pub(crate) type SharedLockFixture = OnceCell<Option<LockFixture>>;
+
+impl LockFixture {
+    /// `None` if a requirement is missing.
+    pub(crate) async fn get(
+        shared: &'static SharedLockFixture,
+        peer: impl AsyncFnOnce(&str) -> Option<Peer>,
+    ) -> Option<&'static Self> {
+        let start = async || {
+            let options = zookeeper::Options { admin_server: true, ..zookeeper::options() };
+            let fixture = Fixture::start_with(options, "").await?;
+            let peer = peer(&fixture.zookeeper.connect()).await?;
+            Some(Self { base: fixture, peer })
+        };
+        shared.get_or_init(start).await.as_ref()
+    }
+
+    pub(crate) fn console(&self) -> &Console {
+        &self.base.console
+    }
+
+    /// A client that uses neither the library nor the console.
+    pub(crate) async fn observer(&self) -> zookeeper_client::Client {
+        zookeeper::client(&self.base.zookeeper.connect()).await
+    }
+
+    /// Creates one object and session for each kind, named `PATH#0`, `PATH#1`, …
+    pub(crate) async fn create_contenders(&self, path: &str, kinds: &[&str], more: Value) -> Vec<String> {
+        let mut names = Vec::new();
+        for (number, kind) in kinds.iter().enumerate() {
+            let name = format!("{path}#{number}");
+            self.peer.create_client(&name, kind, path, more.clone()).await;
+            names.push(name);
+        }
+        names
+    }
+
+    /// Acquires in this order. The first contender holds.
+    pub(crate) async fn queue_contenders(&self, path: &str, kinds: &[&str], more: Value) -> Vec<String> {
+        let names = self.create_contenders(path, kinds, more).await;
+        let objects: Vec<&str> = names.iter().map(String::as_str).collect();
+        self.peer.queue_up(&self.observer().await, path, &objects).await;
+        names
+    }
+
+    /// The lock, once holders, waiters and watches match what the library and the server report.
+    pub(crate) async fn verified_lock(&self, path: &str) -> LockBody {
+        eventually(&format!("the watches at {path} match"), TIMEOUT, async || {
+            let lock = matching_lock(self.console(), &self.peer, path).await;
+            let watches = self.watches().await;
+            let expected: BTreeMap<_, _> =
+                lock.lock.waiters.iter().filter_map(|waiter| expected_watch(path, waiter)).collect();
+            let actual: BTreeMap<_, _> = expected
+                .keys()
+                .map(|session: &String| {
+                    let watched = watches.iter().filter(|(watched, sessions)| {
+                        watched.starts_with(path) && sessions.contains(session)
+                    });
+                    (session.clone(), watched.map(|(watched, _)| watched.clone()).collect())
+                })
+                .collect();
+            if expected == actual {
+                Ok(lock)
+            } else {
+                Err(format!("expected {expected:?}, found {actual:?}"))
+            }
+        })
+        .await
+    }
+
+    /// Waits until the lock has these holders and waiters, in this order.
+    pub(crate) async fn wait_for_order(&self, path: &str, holders: &[&str], waiters: &[&str]) -> LockBody {
+        eventually(&format!("{path} has holders {holders:?} and waiters {waiters:?}"), TIMEOUT, async || {
+            let lock = self.console().lock(path).await;
+            match lock {
+                Some(lock)
+                    if identities(&lock.lock.holders) == holders
+                        && identities(&lock.lock.waiters) == waiters =>
+                {
+                    Ok(lock)
+                }
+                other => Err(other.map(|lock| {
+                    (identities(&lock.lock.holders).join(", "), identities(&lock.lock.waiters).join(", "))
+                })),
+            }
+        })
+        .await
+    }
+
+    pub(crate) async fn wait_for_depth(&self, path: &str, depth: u32, in_flight: Option<u32>) -> QueueBody {
+        eventually(&format!("{path} has {depth} items"), TIMEOUT, async || {
+            match self.console().queue(path).await {
+                Some(body) if (body.queue.depth, body.queue.in_flight) == (depth, in_flight) => Ok(body),
+                other => Err(other.map(|body| (body.queue.depth, body.queue.in_flight))),
+            }
+        })
+        .await
+    }
+
+    /// In the order that the console shows.
+    pub(crate) async fn item_texts(&self, path: &str) -> Vec<String> {
+        let items = self.console().items(path).await;
+        items.iter().map(|item| item.preview.text().unwrap_or_default().to_owned()).collect()
+    }
+
+    pub(crate) async fn take_items(&self, queue: &str, count: usize) -> Vec<String> {
+        let mut taken = Vec::new();
+        for _ in 0..count {
+            taken.push(self.peer.take(queue).await.as_str().unwrap_or("nothing").to_owned());
+        }
+        taken
+    }
+
+    /// A barrier is one znode that clients watch. It has no holder, so it is no lock.
+    pub(crate) async fn verify_barrier(&self, path: &str, kind: &str) {
+        let names = self.create_contenders(path, &[kind; 2], json!({})).await;
+        self.peer.command(json!({"do": "close", "object": names[0]})).await;
+        self.peer.start_acquiring(&names[1]).await;
+        let waiting = self.session_of(&names[1]).await;
+        eventually("the library watches the barrier", TIMEOUT, async || {
+            let watches = self.watches().await;
+            watches.get(path).is_some_and(|by| by.contains(&waiting)).then_some(()).ok_or(watches)
+        })
+        .await;
+        self.assert_not_recognised(path).await;
+        self.peer.command(json!({"do": "open", "object": names[0]})).await;
+        self.peer.wait_for_state(&names[1], ObjectState::Idle).await;
+    }
+
+    /// Three clients enter a double barrier and leave it again.
+    pub(crate) async fn verify_double_barrier(&self, path: &str, library: &str, kind: &str) {
+        let peer = &self.peer;
+        let names = self.create_contenders(path, &[kind; 3], json!({"members": 3})).await;
+        for (ahead, name) in names[..2].iter().enumerate() {
+            peer.start_acquiring(name).await;
+            zookeeper::wait_for_children(&self.observer().await, path, ahead + 1).await;
+        }
+        let lock = self.verified_lock(path).await.lock;
+        assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Barrier, 0, 2));
+        assert!(lock.recipe.0.contains(&format!("{library}.{kind}")), "{}", lock.recipe);
+        for waiter in &lock.waiters {
+            assert_eq!(waiter.waits_for.as_ref().unwrap().as_str(), format!("{path}/ready"));
+        }
+        peer.start_acquiring(&names[2]).await;
+        for name in &names {
+            peer.wait_for_state(name, ObjectState::Holding).await;
+        }
+        let lock = self.verified_lock(path).await.lock;
+        assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Barrier, 3, 0));
+        for name in &names {
+            peer.release(name).await.unwrap();
+        }
+        for name in &names {
+            peer.wait_for_state(name, ObjectState::Idle).await;
+        }
+        self.wait_for_order(path, &[], &[]).await;
+    }
+
+    /// Waits until the mirror contains the znode, and checks that it is no lock and no queue.
+    pub(crate) async fn assert_not_recognised(&self, path: &str) {
+        self.console().wait_for_znode(path).await;
+        assert_eq!(self.console().lock(path).await.map(|body| body.lock.recipe), None, "{path}");
+        assert_eq!(self.console().queue(path).await.map(|body| body.queue.recipe), None, "{path}");
+    }
+
+    pub(crate) async fn library_state(&self, object: &str) -> Value {
+        self.peer.command(json!({"do": "describe", "object": object})).await
+    }
+
+    pub(crate) async fn session_of(&self, object: &str) -> String {
+        self.peer.report().await.get(object).expect("an object in the report").session.clone()
+    }
+
+    /// The sessions that watch each path, according to the server. It does not report watches on children.
+    pub(crate) async fn watches(&self) -> BTreeMap<String, BTreeSet<String>> {
+        #[derive(Deserialize)]
+        struct Answer {
+            path_to_session_ids: BTreeMap<String, Vec<i64>>,
+        }
+        let port = self.base.zookeeper.admin_port().expect("an AdminServer");
+        let answer = reqwest::get(format!("http://127.0.0.1:{port}/commands/watches_by_path")).await;
+        let text = answer.expect("the AdminServer answers").text().await.expect("a body");
+        let answer: Answer = serde_json::from_str(&text).expect("the watches by path");
+        let session = |id: &i64| format!("0x{:016x}", id.cast_unsigned());
+        answer
+            .path_to_session_ids
+            .into_iter()
+            .map(|(path, sessions)| (path, sessions.iter().map(session).collect()))
+            .collect()
+    }
+
+    /// Releases a lock, and waits until others hold it.
+    pub(crate) async fn hand_over(&self, from: &str, to: &[&str]) {
+        self.peer.release(from).await.expect("the library releases the lock");
+        for object in to {
+            self.peer.wait_for_state(object, ObjectState::Holding).await;
+        }
+    }
+
+    /// `holder` is the position of the holder to release.
+    pub(crate) async fn force_release(&self, path: &str, holder: usize) -> Plan {
+        let lock = matching_lock(self.console(), &self.peer, path).await;
+        let seen = lock.lock.holders[holder].clone();
+        self.assert_planned_effects(&[path], &release_action(&seen), &[seen.session.unwrap()]).await
+    }
+
+    /// Evicts the session of an object.
+    pub(crate) async fn evict(&self, paths: &[&str], object: &str) -> Plan {
+        for path in paths {
+            matching_lock(self.console(), &self.peer, path).await;
+        }
+        let session: SessionId =
+            serde_json::from_value(Value::String(self.session_of(object).await)).unwrap();
+        self.assert_planned_effects(paths, &Action::Evict(SessionTarget { session }), &[session]).await
+    }
+
+    async fn assert_planned_effects(&self, paths: &[&str], action: &Action, freed: &[SessionId]) -> Plan {
+        let before = self.object_states(paths).await;
+        let (plan, _) = self.console().execute_action(action).await;
+        // The reply waits until the mirror shows the outcome.
+        for path in paths {
+            let reported = self.console().lock(path).await;
+            let gone = |body: &LockBody| {
+                body.lock
+                    .holders
+                    .iter()
+                    .all(|holder| plan.deleted_znodes().all(|znode| znode.czxid != holder.czxid))
+            };
+            assert!(reported.as_ref().is_none_or(gone), "{path}");
+        }
+        let named = plan.effects.iter().filter(|clause| clause.code == "next_holder");
+        let named: BTreeSet<String> = named.map(|clause| session_in(&clause.sentence)).collect();
+        let acquired = eventually(&format!("{named:?} acquire at {paths:?}"), TIMEOUT, async || {
+            let now = self.object_states(paths).await;
+            let fresh = |(object, (session, state)): (&String, &(String, ObjectState))| {
+                let held = before.get(object).is_some_and(|(_, state)| *state == ObjectState::Holding);
+                (*state == ObjectState::Holding && !held).then(|| session.clone())
+            };
+            let acquired: BTreeSet<String> = now.iter().filter_map(fresh).collect();
+            if named.is_subset(&acquired) { Ok(acquired) } else { Err(now) }
+        })
+        .await;
+        assert_eq!(acquired, named, "{paths:?}: exactly the predicted clients acquire");
+        // The old holder is not notified.
+        assert!(clause_codes(&plan).contains(&"old_holder_not_told"), "{:?}", plan.warnings);
+        let report = self.peer.report().await;
+        let old = freed.iter().map(ToString::to_string).collect::<Vec<_>>();
+        for object in report.0.values().filter(|object| paths.contains(&object.path.as_str())) {
+            if old.contains(&object.session) {
+                assert_eq!((object.state, object.holds), (ObjectState::Holding, Some(true)), "{object:?}");
+            }
+        }
+        plan
+    }
+
+    /// The old holder releases a lock that it has lost. This succeeds, and the new holder keeps the lock.
+    pub(crate) async fn release_late(&self, path: &str, object: &str) {
+        let before = holder_paths(self, path).await;
+        self.peer.release(object).await.unwrap_or_else(|error| panic!("{object} cannot release: {error}"));
+        let lock = matching_lock(self.console(), &self.peer, path).await;
+        assert_eq!(holder_paths(self, path).await, before, "{path}: the new holder keeps the lock");
+        assert!(!lock.lock.holders.is_empty() || before.is_empty());
+    }
+
+    async fn object_states(&self, paths: &[&str]) -> BTreeMap<String, (String, ObjectState)> {
+        let report = self.peer.report().await;
+        let here = report.0.into_iter().filter(|(_, object)| paths.contains(&object.path.as_str()));
+        here.map(|(name, object)| (name, (object.session, object.state))).collect()
+    }
+
+    /// Releases the holder twice by force, then uses the lock normally.
+    pub(crate) async fn force_release_down_the_queue(&self, path: &str, kind: &str) {
+        let names = self.queue_contenders(path, &[kind; 3], json!({})).await;
+        let plan = self.force_release(path, 0).await;
+        assert_eq!(
+            clause_codes(&plan),
+            [
+                "old_holder_not_told",
+                "no_undo",
+                "next_holder",
+                "still_waiting",
+                "old_release",
+                "session_lives"
+            ]
+        );
+        self.release_late(path, &names[0]).await;
+        let plan = self.force_release(path, 0).await;
+        assert!(plan.effects[0].sentence.contains(&self.session_of(&names[2]).await));
+        self.release_late(path, &names[1]).await;
+        self.peer.release(&names[2]).await.unwrap();
+        for name in &names {
+            self.peer.hold(name).await;
+            self.peer.release(name).await.unwrap();
+        }
+    }
+
+    /// A writer acquires after the last reader before it. Readers behind a writer acquire together.
+    pub(crate) async fn force_release_readers_and_writers(&self) {
+        let path = "/freed/readers";
+        let names = self.queue_contenders(path, &["ReadLock", "ReadLock", "WriteLock"], json!({})).await;
+        let first = self.force_release(path, 0).await;
+        assert!(clause_codes(&first).contains(&"next_still_waits"));
+        // The client still reports that it holds the lock, but its znode is gone.
+        self.peer.release(&names[0]).await.unwrap();
+        let second = self.force_release(path, 0).await;
+        assert!(clause_codes(&second).contains(&"next_holder"));
+        self.release_late(path, &names[1]).await;
+        self.peer.release(&names[2]).await.unwrap();
+
+        let path = "/freed/writer";
+        let kinds = ["WriteLock", "ReadLock", "ReadLock", "WriteLock"];
+        let names = self.queue_contenders(path, &kinds, json!({})).await;
+        let plan = self.force_release(path, 0).await;
+        assert_eq!(
+            clause_codes(&plan).iter().filter(|code| **code == "next_holder").count(),
+            2,
+            "both readers"
+        );
+        self.release_late(path, &names[0]).await;
+        for name in &names[1..3] {
+            self.peer.release(name).await.unwrap();
+        }
+        self.peer.wait_for_state(&names[3], ObjectState::Holding).await;
+        self.peer.release(&names[3]).await.unwrap();
+    }
+}
+
+/// The session of a waiter and the watch that it should have. Waiters for the directory itself watch its children,
+/// which the server does not report.
+fn expected_watch(path: &str, waiter: &Member) -> Option<(String, BTreeSet<String>)> {
+    let session = waiter.session?.to_string();
+    let watched = waiter.waits_for.as_ref().map(|watched| watched.to_string());
+    let children = |watched: &String| watched == path || *watched == format!("{path}/leases");
+    Some((session, watched.filter(|watched| !children(watched)).into_iter().collect()))
+}
+
+pub(crate) fn identities(members: &[Member]) -> Vec<&str> {
+    members.iter().map(|member| member.identity.as_deref().unwrap_or("nobody")).collect()
+}
+
+/// Holders first.
+pub(crate) fn contender_names(lock: &LockBody) -> Vec<&str> {
+    let (holders, waiters) = (identities(&lock.lock.holders), identities(&lock.lock.waiters));
+    [holders, waiters].concat()
+}
+
+/// Holders first.
+pub(crate) fn contender_paths(lock: &LockBody) -> Vec<&str> {
+    lock.lock.holders.iter().chain(&lock.lock.waiters).map(|member| member.path.as_str()).collect()
+}
+
+pub(crate) fn strings(answer: &Value) -> Vec<&str> {
+    answer.as_array().expect("a list").iter().map(|text| text.as_str().expect("a text")).collect()
+}
+
+pub(crate) fn assert_states(members: &[Member], state: MemberState) {
+    assert!(members.iter().all(|member| member.state == state), "{members:?}");
+}
+
+/// Waits until the console shows the holders and waiters that the library reports.
+pub(crate) async fn matching_lock(console: &Console, peer: &Peer, path: &str) -> LockBody {
+    eventually(&format!("{path} matches {}", peer.library), TIMEOUT, async || {
+        let report = peer.report().await;
+        let lock = console.lock(path).await;
+        let shown =
+            lock.as_ref().map(|lock| (session_ids(&lock.lock.holders), session_ids(&lock.lock.waiters)));
+        let reported = (report.holders(path), report.waiters(path));
+        match (lock, shown) {
+            (Some(lock), Some(shown)) if shown == reported => Ok(lock),
+            (_, shown) => Err(format!("the console shows {shown:?}, the library reports {reported:?}")),
+        }
+    })
+    .await
+}
+
+pub(crate) fn session_ids(members: &[Member]) -> BTreeSet<String> {
+    members.iter().filter_map(|member| member.session).map(|session| session.to_string()).collect()
+}
+
+pub(crate) fn release_action(holder: &Member) -> Action {
+    Action::Release(holder.into())
+}
+
+/// Warnings first, then effects.
+pub(crate) fn clause_codes(plan: &Plan) -> Vec<&str> {
+    plan.warnings.iter().chain(&plan.effects).map(|clause| clause.code.as_str()).collect()
+}
+
+async fn holder_paths(fixture: &LockFixture, path: &str) -> BTreeSet<String> {
+    let lock = fixture.console().lock(path).await;
+    let holders = lock.into_iter().flat_map(|lock| lock.lock.holders);
+    holders.map(|holder| holder.path.to_string()).collect()
+}
+
+fn session_in(sentence: &str) -> String {
+    let at = sentence.find("0x").unwrap_or_else(|| panic!("no session in {sentence}"));
+    sentence[at..at + 18].to_owned()
+}

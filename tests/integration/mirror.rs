@@ -1,0 +1,200 @@
+//! The mirror contains the same znodes as ZooKeeper.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use harness::stream::StreamClient;
+use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
+use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
+use zooscope_protocol::api::JournalPage;
+use zooscope_protocol::{ChildRange, Content, EventKind, View, ZnodePath};
+
+/// czxid, data version, data length and number of children.
+type ZnodeSummaries = BTreeMap<String, (i64, i32, i32, i32)>;
+
+/// Compares the mirror with a client that does not use the console.
+pub(crate) async fn assert_matches_tree(console: &Console, observer: &Client, root: &str, limit: Duration) {
+    eventually("the mirror matches the tree", limit, async || {
+        let walked = zookeeper::walk(observer, root).await;
+        let walked: ZnodeSummaries = walked
+            .into_iter()
+            // The root is in no listing.
+            .filter(|(path, _)| path != "/")
+            .map(|(path, seen)| {
+                let stat = seen.stat;
+                (path, (stat.czxid, stat.version, stat.data_length, stat.num_children))
+            })
+            .collect();
+        let mirrored = mirrored_tree(console, root).await;
+        if walked == mirrored {
+            return Ok(());
+        }
+        let differ: Vec<_> = walked
+            .keys()
+            .chain(mirrored.keys())
+            .filter(|path| walked.get(*path) != mirrored.get(*path))
+            .map(|path| format!("{path}: read {:?}, mirrored {:?}", walked.get(path), mirrored.get(path)))
+            .take(5)
+            .collect();
+        Err(format!("{} read, {} mirrored, {differ:#?}", walked.len(), mirrored.len()))
+    })
+    .await;
+}
+
+async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
+    let mut found = ZnodeSummaries::new();
+    let mut directories = vec![root.to_owned()];
+    if let Some((parent, name)) = root.rsplit_once('/').filter(|(_, name)| !name.is_empty()) {
+        let parent = if parent.is_empty() { "/" } else { parent };
+        let Some(row) = console.children(parent).await.into_iter().find(|row| row.name == name) else {
+            return found;
+        };
+        found.insert(root.to_owned(), (row.czxid.0, row.version, row.data_length, row.num_children));
+    }
+    while let Some(directory) = directories.pop() {
+        for row in console.children(&directory).await {
+            let path = format!("{}/{}", directory.trim_end_matches('/'), row.name);
+            if path == "/zookeeper" {
+                continue;
+            }
+            found.insert(path.clone(), (row.czxid.0, row.version, row.data_length, row.num_children));
+            if row.num_children > 0 {
+                directories.push(path);
+            }
+        }
+    }
+    found
+}
+
+#[tokio::test]
+async fn mirror_of_100k_znodes_is_live_within_3_seconds() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let client = fixture.client().await;
+    let all = fixture.console.cluster_info().await.info.znodes + 1 + 100 + 100_000;
+    for directory in 0..100 {
+        zookeeper::create_children(&client, &format!("/many/d{directory:02}"), "n", 1_000, &[b'x'; 64]).await;
+    }
+    // This console was running while they were created.
+    eventually("the mirror is complete", Duration::from_secs(30), async || {
+        let znodes = fixture.console.cluster_info().await.info.znodes;
+        if znodes == all { Ok(()) } else { Err(znodes) }
+    })
+    .await;
+
+    // Other tests may slow down a single run.
+    let mut fastest = Duration::MAX;
+    for _ in 0..3 {
+        let started = Instant::now();
+        let console = Console::start(&connect).await;
+        let cluster = console.wait_until_live(Duration::from_secs(30)).await;
+        fastest = fastest.min(started.elapsed());
+        assert_eq!(cluster.info.znodes, all);
+        if fastest < Duration::from_secs(3) {
+            return;
+        }
+    }
+    panic!("the fastest start took {fastest:?}");
+}
+
+#[tokio::test]
+async fn directory_of_100k_children_is_mirrored() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let client = fixture.client().await;
+    let prefix = "a-child-with-a-name-as-long-as-that-of-a-lock-contender-";
+    zookeeper::create_children(&client, "/huge", prefix, 100_000, b"").await;
+    let console = Console::start_live(&connect).await;
+    let rows = console.children("/huge").await;
+    assert_eq!(rows.len(), 100_000);
+    assert!(rows.windows(2).all(|pair| pair[0].name < pair[1].name), "sorted, without duplicates");
+    let mut stream = StreamClient::open(&console).await;
+    let path = ZnodePath::parse("/huge").unwrap();
+    let view = View::Children(ChildRange { start: 99_990, ..ChildRange::first(path, 50) });
+    let id = stream.subscribe(view).await;
+    let window = |total: u32, rows: usize| move |content: &Content| matches!(content, Content::Children(list) if list.total == total && list.rows.len() == rows);
+    stream.wait_for(id, Duration::from_secs(5), "the last rows", window(100_000, 10)).await;
+    zookeeper::put(&client, "/huge/zzz", b"").await;
+    stream.wait_for(id, Duration::from_secs(5), "one more", window(100_001, 11)).await;
+}
+
+#[tokio::test]
+async fn changes_reach_stream_within_300_ms_and_journal() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/seen/there", b"").await;
+    let mut stream = StreamClient::open(&fixture.console).await;
+    let path = ZnodePath::parse("/seen").unwrap();
+    let id = stream.subscribe(View::Children(ChildRange::first(path, 100))).await;
+    let shows = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
+    stream.wait_for(id, TIMEOUT, "the directory", shows(1)).await;
+    let mut delays = Vec::new();
+    for n in 0..20_u32 {
+        zookeeper::put(&client, &format!("/seen/n{n:02}"), b"").await;
+        delays.push(stream.wait_for(id, TIMEOUT, "a new child", shows(n + 2)).await);
+        tokio::time::sleep(Duration::from_millis(60)).await;
+    }
+    // Other tests may delay single changes.
+    delays.sort_unstable();
+    assert!(delays[10] < Duration::from_millis(300), "time from commit to frame: {delays:?}");
+
+    client.set_data("/seen/n00", b"x", None).await.unwrap();
+    client.delete("/seen/n01", None).await.unwrap();
+    eventually("the journal has all changes", Duration::from_secs(5), async || {
+        let kinds = async |path: &str| {
+            let page: JournalPage =
+                fixture.console.get_json(&format!("/clusters/test/events?path={path}")).await;
+            let about = page.events.iter().filter(|event| event.path.is_some());
+            about.map(|event| event.kind).collect::<Vec<_>>()
+        };
+        let reported = (kinds("/seen/n00").await, kinds("/seen/n01").await);
+        let happened =
+            (vec![EventKind::Created, EventKind::DataChanged], vec![EventKind::Created, EventKind::Deleted]);
+        if reported == happened { Ok(()) } else { Err(reported) }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn unreadable_znodes_are_marked() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let owner = fixture.client().await;
+    owner.auth("digest", b"owner:secret").await.unwrap();
+    let only_owner = [Acl::new(Permission::ALL, AuthId::new("auth", ""))];
+    let secret = CreateMode::Persistent.with_acls(Acls::new(&only_owner));
+    owner.create("/secret", b"data", &secret).await.unwrap();
+    owner.create("/secret/inner", b"data", &secret).await.unwrap();
+    zookeeper::put(&owner, "/open/inner", b"data").await;
+    let console = Console::start_live(&connect).await;
+    for console in [&fixture.console, &console] {
+        let rows = eventually("both are mirrored", Duration::from_secs(5), async || {
+            let rows = console.children("/").await;
+            let readable = |name: &str| rows.iter().find(|row| row.name == name).map(|row| row.readable);
+            let mirrored = (readable("secret"), readable("open")) == (Some(false), Some(true));
+            if mirrored { Ok(rows) } else { Err(rows) }
+        })
+        .await;
+        let secret = rows.iter().find(|row| row.name == "secret").unwrap();
+        assert_eq!(secret.num_children, 1, "reading the stat needs no permission");
+        assert!(!console.node("/secret").await.unwrap().readable);
+        assert_eq!(console.children("/open").await.len(), 1);
+        assert_eq!(console.cluster_info().await.info.status, zooscope_protocol::ClusterStatus::Live);
+    }
+}
+
+#[tokio::test]
+async fn chroot_paths_are_relative() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/team/app/locks", b"").await;
+    let console = Console::start_live(&format!("{connect}/team")).await;
+    assert_eq!(console.children("/").await[0].name, "app");
+    zookeeper::put(&client, "/team/app/later", b"").await;
+    eventually("changes below the chroot are mirrored", Duration::from_secs(5), async || {
+        let names: Vec<_> = console.children("/app").await.into_iter().map(|row| row.name).collect();
+        if names == ["later", "locks"] { Ok(()) } else { Err(names) }
+    })
+    .await;
+}

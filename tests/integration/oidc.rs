@@ -1,0 +1,383 @@
+//! Signing in with OpenID Connect.
+
+use std::time::Duration;
+
+use harness::console::Reply;
+use harness::idp::{AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, Idp, TokenSignature};
+use harness::{Console, TIMEOUT, User};
+use serde_json::{Value, json};
+use zooscope_protocol::api::{LoginMethod, UserBody};
+use zooscope_protocol::auth::SignInError;
+use zooscope_protocol::codec::Codec;
+use zooscope_protocol::{AuthMode, RefusalCode, Role, View};
+
+struct OidcFixture {
+    idp: Idp,
+    console: Console,
+    _folder: tempfile::TempDir,
+}
+
+impl OidcFixture {
+    /// Needs no ZooKeeper.
+    async fn start() -> Self {
+        let idp = Idp::start().await;
+        let folder = tempfile::tempdir().unwrap();
+        let secret = harness::write_private_file(folder.path(), "secret", CLIENT_SECRET);
+        let toml = format!(
+            "[auth]\nmode = 'oidc'\n[auth.oidc]\nissuer = '{}'\nclient_id = '{CLIENT_ID}'\nclient_secret_file = '{}'\n\
+             redirect_url = 'http://127.0.0.1:9180/oidc/callback'\nroles = {{ admin = ['zk'], viewer = ['staff', 'user:sub-7'] }}\n\
+             approvers = ['zk']\n",
+            idp.issuer,
+            secret.display()
+        );
+        let console = Console::start_with_config("127.0.0.1:1", &toml).await;
+        Self { idp, console, _folder: folder }
+    }
+
+    async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Reply {
+        let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build().unwrap();
+        let request = client.get(self.console.url(path));
+        self.console
+            .send(headers.iter().fold(request, |request, (name, value)| request.header(*name, *value)))
+            .await
+    }
+
+    /// Returns the request to the provider, and the cookie.
+    async fn start_sign_in(&self, query: &str, headers: &[(&str, &str)]) -> (AuthorizationRequest, String) {
+        let reply = self.get(&format!("/oidc/start{query}"), headers).await;
+        assert_eq!(reply.status, 303, "{}", reply.text);
+        let cookie = reply.headers["set-cookie"].to_str().unwrap();
+        assert!(cookie.contains("SameSite=Lax") && cookie.contains("HttpOnly"), "{cookie}");
+        let location = reply.headers["location"].to_str().unwrap();
+        assert!(location.starts_with(&format!("{}/authorize?", self.idp.issuer)), "{location}");
+        (AuthorizationRequest::read(location), cookie.split(';').next().unwrap().to_owned())
+    }
+
+    async fn finish_sign_in(&self, asked: &AuthorizationRequest, kept: &str, code: &str) -> Reply {
+        let state = asked.get("state");
+        self.get(&format!("/oidc/callback?code={code}&state={state}"), &[("cookie", kept)]).await
+    }
+
+    async fn sign_in(&self, signed: TokenSignature, change: impl Fn(&mut Value)) -> Reply {
+        let (asked, kept) = self.start_sign_in("", &[]).await;
+        let mut claims = self.idp.claims(&asked, "sub-1", &["staff", "zk"]);
+        change(&mut claims);
+        let code = self.idp.issue_code(&asked, Some(&claims), signed);
+        self.finish_sign_in(&asked, &kept, &code).await
+    }
+}
+
+fn session_cookie(reply: &Reply) -> Option<String> {
+    let cookies = reply.headers.get_all("set-cookie").iter().filter_map(|cookie| cookie.to_str().ok());
+    cookies
+        .filter(|cookie| cookie.starts_with("zooscope="))
+        .map(|cookie| cookie.split(';').next().unwrap().to_owned())
+        .next()
+}
+
+/// The user is redirected to the sign-in page with a reason.
+#[track_caller]
+fn assert_refused(reply: &Reply, what: &str) -> SignInError {
+    assert_eq!(session_cookie(reply), None, "{what}");
+    sign_in_error(reply).unwrap_or_else(|| panic!("{what}: {} {:?}", reply.status, reply.headers))
+}
+
+fn sign_in_error(reply: &Reply) -> Option<SignInError> {
+    let location = reply.headers.get("location")?.to_str().ok()?;
+    let why = location.strip_prefix("/login?why=")?;
+    SignInError::from_name(why).filter(|_| reply.status == 303)
+}
+
+#[tokio::test]
+async fn provider_signs_in_its_users() {
+    let fixture = OidcFixture::start().await;
+    let offer: LoginMethod = fixture.console.get_json("/login").await;
+    assert_eq!((offer.mode, offer.start.as_deref()), (AuthMode::Oidc, Some("/oidc/start")));
+    let (asked, _) = fixture.start_sign_in("", &[]).await;
+    for (name, value) in
+        [("response_type", "code"), ("client_id", CLIENT_ID), ("code_challenge_method", "S256")]
+    {
+        assert_eq!(asked.get(name), value);
+    }
+    assert_eq!(asked.get("redirect_uri"), "http://127.0.0.1:9180/oidc/callback");
+    assert!(
+        asked.get("scope").contains("openid")
+            && asked.get("state").len() >= 43
+            && asked.get("nonce").len() >= 43
+    );
+
+    for signed in [TokenSignature::Rsa, TokenSignature::Ed25519] {
+        let (asked, kept) = fixture.start_sign_in("?back=/c/test/locks", &[]).await;
+        let code = fixture.idp.issue_code(
+            &asked,
+            Some(&fixture.idp.claims(&asked, "sub-1", &["staff", "zk"])),
+            signed,
+        );
+        let reply = fixture.finish_sign_in(&asked, &kept, &code).await;
+        assert_eq!(
+            (reply.status, reply.headers["location"].to_str().unwrap()),
+            (303, "/c/test/locks"),
+            "{}",
+            reply.text
+        );
+        let cookie = session_cookie(&reply).unwrap();
+        let user = User::with_headers(&fixture.console, &[("cookie", &cookie)]);
+        let session: UserBody = user.get_json("/session").await;
+        assert_eq!(session.subject, format!("oidc:{}#sub-1", fixture.idp.issuer));
+        assert_eq!((session.role, session.mode, session.approver), (Role::Admin, AuthMode::Oidc, true));
+    }
+    // Users are identified by issuer and subject, not by name.
+    let other = fixture.sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-7")).await;
+    let cookie = session_cookie(&other).unwrap();
+    let session: UserBody =
+        User::with_headers(&fixture.console, &[("cookie", &cookie)]).get_json("/session").await;
+    assert!(session.subject.ends_with("#sub-7"));
+}
+
+#[tokio::test]
+async fn invalid_tokens_are_refused() {
+    let fixture = OidcFixture::start().await;
+    let now = zooscope::clock::now().0 / 1_000;
+    for signed in [
+        TokenSignature::Foreign,
+        TokenSignature::Unknown,
+        TokenSignature::Confused,
+        TokenSignature::Shared,
+        TokenSignature::Nothing,
+    ] {
+        assert_refused(&fixture.sign_in(signed, |_| {}).await, &format!("{signed:?}"));
+    }
+    let tampered =
+        fixture.sign_in(TokenSignature::Tampered, |claims| claims["groups"] = json!(["staff"])).await;
+    assert_refused(&tampered, "tampered");
+    let wrong: [(&str, Value); 20] = [
+        ("iss", json!("https://evil.example")),
+        ("iss", json!(format!("{}/", fixture.idp.issuer))),
+        ("iss", Value::Null),
+        ("aud", json!("another")),
+        ("aud", json!([CLIENT_ID, "another"])),
+        ("aud", json!([])),
+        ("aud", Value::Null),
+        ("exp", json!(now - 3_600)),
+        ("exp", Value::Null),
+        ("exp", json!("tomorrow")),
+        ("nonce", json!("another")),
+        ("nonce", Value::Null),
+        ("nbf", json!(now + 3_600)),
+        ("nbf", json!("never")),
+        ("sub", Value::Null),
+        ("sub", json!("")),
+        ("groups", json!([])),
+        ("groups", json!(["ZK", "zk ", "zkk", "admin", "user:sub-7"])),
+        ("groups", json!({"zk": true})),
+        ("groups", Value::Null),
+    ];
+    for (claim, value) in wrong {
+        let reply = fixture
+            .sign_in(TokenSignature::Rsa, |claims| {
+                if value.is_null() {
+                    claims.as_object_mut().unwrap().remove(claim);
+                } else {
+                    claims[claim] = value.clone();
+                }
+            })
+            .await;
+        let why = assert_refused(&reply, &format!("{claim} = {value}"));
+        assert_eq!(why == SignInError::NoRole, claim == "groups", "{claim} = {value}: {why:?}");
+    }
+    let (asked, kept) = fixture.start_sign_in("", &[]).await;
+    let none = fixture.idp.issue_code(&asked, None, TokenSignature::Rsa);
+    assert_refused(&fixture.finish_sign_in(&asked, &kept, &none).await, "no token");
+    assert!(fixture.idp.key_request_count() <= 3, "unknown keys don't cause many requests to the provider");
+    assert!(!fixture.console.log().contains(CLIENT_SECRET), "nothing secret is logged");
+}
+
+#[tokio::test]
+async fn code_is_single_use_and_bound_to_browser() {
+    let fixture = OidcFixture::start().await;
+    let ready = async || {
+        let (asked, kept) = fixture.start_sign_in("", &[]).await;
+        let code = fixture.idp.issue_code(
+            &asked,
+            Some(&fixture.idp.claims(&asked, "sub-1", &["zk"])),
+            TokenSignature::Rsa,
+        );
+        (asked, kept, code)
+    };
+    let (asked, kept, code) = ready().await;
+    let state = asked.get("state").to_owned();
+    let other = fixture.start_sign_in("", &[]).await.1;
+    let why = assert_refused(&fixture.finish_sign_in(&asked, &other, &code).await, "another browser");
+    assert_eq!(why, SignInError::UnknownAttempt);
+    assert_refused(
+        &fixture.finish_sign_in(&asked, &kept, &code).await,
+        "a state is used up by a failed attempt",
+    );
+
+    let (asked, kept, code) = ready().await;
+    assert_eq!(fixture.finish_sign_in(&asked, &kept, &code).await.status, 303);
+    assert_refused(&fixture.finish_sign_in(&asked, &kept, &code).await, "a replay");
+    let (later, kept, _) = ready().await;
+    assert_refused(&fixture.finish_sign_in(&later, &kept, &code).await, "a used code");
+
+    for (path, what) in [
+        (format!("/oidc/callback?code={code}"), "no state"),
+        (format!("/oidc/callback?code={code}&state={state}x"), "another state"),
+        (format!("/oidc/callback?code={code}&state="), "an empty state"),
+    ] {
+        assert_refused(&fixture.get(&path, &[("cookie", &kept)]).await, what);
+    }
+    let (asked, kept, code) = ready().await;
+    let mixed = format!("/oidc/callback?code={code}&state={}&iss=https://evil.example", asked.get("state"));
+    assert_refused(&fixture.get(&mixed, &[("cookie", &kept)]).await, "a response of another provider");
+    let (asked, kept, _) = ready().await;
+    let denied = format!("/oidc/callback?error=access_denied&state={}", asked.get("state"));
+    let why = assert_refused(&fixture.get(&denied, &[("cookie", &kept)]).await, "the provider refuses");
+    assert_eq!(why, SignInError::Refused);
+    // A stolen code is useless without its verifier.
+    let (victim, _, code) = ready().await;
+    let (asked, kept, _) = ready().await;
+    assert_ne!(victim.get("code_challenge"), asked.get("code_challenge"));
+    assert_refused(&fixture.finish_sign_in(&asked, &kept, &code).await, "the code of another sign-in");
+
+    for back in ["//evil.example", "https://evil.example", "/%5Cevil.example", "evil"] {
+        let reply = fixture.get(&format!("/oidc/start?back={back}"), &[]).await;
+        assert_eq!(reply.problem().code, RefusalCode::BadRequest, "{back}");
+    }
+}
+
+#[tokio::test]
+async fn step_up_needs_fresh_proof_of_same_user() {
+    let fixture = OidcFixture::start().await;
+    let reply = fixture.get("/oidc/start?again=true", &[]).await;
+    assert_eq!(sign_in_error(&reply), Some(SignInError::Ended), "step-up needs a session");
+    let now = zooscope::clock::now().0 / 1_000;
+    let cookie = session_cookie(&fixture.sign_in(TokenSignature::Rsa, |_| {}).await).unwrap();
+    let again = async |change: &dyn Fn(&mut Value)| {
+        let (asked, kept) = fixture.start_sign_in("?again=true", &[("cookie", &cookie)]).await;
+        assert_eq!((asked.get("prompt"), asked.get("max_age")), ("login", "0"));
+        let mut claims = fixture.idp.claims(&asked, "sub-1", &["zk"]);
+        change(&mut claims);
+        let code = fixture.idp.issue_code(&asked, Some(&claims), TokenSignature::Rsa);
+        fixture.finish_sign_in(&asked, &kept, &code).await
+    };
+    assert_refused(&again(&|claims| claims["auth_time"] = json!(now - 3_600)).await, "an old authentication");
+    let missing = |claims: &mut Value| drop(claims.as_object_mut().unwrap().remove("auth_time"));
+    assert_refused(&again(&missing).await, "no proof");
+    assert_refused(&again(&|claims| claims["sub"] = json!("sub-2")).await, "another user");
+    assert_eq!(again(&|_| {}).await.status, 303);
+}
+
+#[tokio::test]
+async fn only_provider_signs_users_out() {
+    let fixture = OidcFixture::start().await;
+    let order = async |token: &str| {
+        let form = format!("logout_token={token}");
+        let client = reqwest::Client::new();
+        let request = client.post(fixture.console.url("/oidc/backchannel"));
+        fixture
+            .console
+            .send(request.header("content-type", "application/x-www-form-urlencoded").body(form))
+            .await
+    };
+    let signed_in = async || {
+        let reply = fixture.sign_in(TokenSignature::Rsa, |_| {}).await;
+        session_cookie(&reply).unwrap_or_else(|| panic!("{}: {}", reply.status, reply.text))
+    };
+    let (first, second) = (signed_in().await, signed_in().await);
+    let other = fixture.sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-2")).await;
+    let other = session_cookie(&other).unwrap();
+    let alive = async |cookie: &str| {
+        User::with_headers(&fixture.console, &[("cookie", cookie)]).get("/session").await.status == 200
+    };
+    let valid = || fixture.idp.logout_claims("sub-1", "order-1");
+    let now = zooscope::clock::now().0 / 1_000;
+
+    // Invalid logout tokens.
+    let mut wrong: Vec<(&str, Value, TokenSignature)> = Vec::new();
+    for signed in [
+        TokenSignature::Foreign,
+        TokenSignature::Unknown,
+        TokenSignature::Confused,
+        TokenSignature::Shared,
+        TokenSignature::Nothing,
+        TokenSignature::Tampered,
+    ] {
+        wrong.push(("invalid signature", valid(), signed));
+    }
+    for (what, change) in [
+        ("iss", json!({"iss": "http://127.0.0.1:1"})),
+        ("aud", json!({"aud": "another"})),
+        ("no aud", json!({"aud": null})),
+        ("exp", json!({"exp": now - 120})),
+        ("old iat", json!({"iat": now - 3_600})),
+        ("future iat", json!({"iat": now + 3_600})),
+        ("no iat", json!({"iat": null})),
+        ("no sub", json!({"sub": null})),
+        ("empty sub", json!({"sub": ""})),
+        ("no jti", json!({"jti": null})),
+        ("a nonce", json!({"nonce": "n"})),
+        ("no events", json!({"events": null})),
+        ("other events", json!({"events": {"http://schemas.openid.net/event/other": {}}})),
+        ("events as text", json!({"events": "http://schemas.openid.net/event/backchannel-logout"})),
+        (
+            "event that is no object",
+            json!({"events": {"http://schemas.openid.net/event/backchannel-logout": 1}}),
+        ),
+    ] {
+        let mut claims = valid();
+        for (key, value) in change.as_object().unwrap() {
+            if value.is_null() {
+                claims.as_object_mut().unwrap().remove(key);
+            } else {
+                claims[key] = value.clone();
+            }
+        }
+        wrong.push((what, claims, TokenSignature::Rsa));
+    }
+    for (number, (what, claims, signed)) in wrong.iter().enumerate() {
+        if number % 10 == 9 {
+            tokio::time::sleep(Duration::from_millis(1_100)).await;
+        }
+        let reply = order(&fixture.idp.sign_logout_token(claims, *signed)).await;
+        assert_eq!(reply.status, 400, "{what} {signed:?}: {}", reply.text);
+        assert!(alive(&first).await && alive(&second).await, "{what}");
+    }
+    for text in ["", "x", "a.b.c", "....", &"a".repeat(3_000)] {
+        assert!(order(text).await.status >= 400, "{text}");
+    }
+    let client = reqwest::Client::new();
+    let without_token = client.post(fixture.console.url("/oidc/backchannel"));
+    assert_eq!(fixture.console.send(without_token).await.status, 400);
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+
+    let user = User::with_headers(&fixture.console, &[("cookie", &first)]);
+    let mut stream = user.stream(Codec::Json).await;
+    let id = stream.subscribe(View::Overview).await;
+    stream.wait_for(id, TIMEOUT, "the stream is active", |_| true).await;
+    let token = fixture.idp.sign_logout_token(&valid(), TokenSignature::Rsa);
+    let reply = order(&token).await;
+    assert_eq!(reply.status, 200, "{}", reply.text);
+    assert_eq!(reply.headers["cache-control"], "no-store");
+    assert!(!alive(&first).await && !alive(&second).await, "all sessions of the user have ended");
+    assert!(alive(&other).await, "other users keep their sessions");
+    let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
+    assert!(reason.unwrap_or_default().contains("sign in again"));
+    // A logout token works once.
+    let third = signed_in().await;
+    assert_eq!(order(&token).await.status, 400);
+    assert!(alive(&third).await);
+    assert!(!fixture.console.log().contains(&token), "the token is not logged");
+
+    // Most requests of a flood are refused immediately.
+    let flood = (0..100).map(|number| {
+        let token = fixture.idp.sign_logout_token(
+            &fixture.idp.logout_claims("nobody", &format!("flood-{number}")),
+            TokenSignature::Foreign,
+        );
+        let order = &order;
+        async move { order(&token).await.status }
+    });
+    let statuses = futures::future::join_all(flood).await;
+    assert!(statuses.iter().filter(|status| **status == 503).count() >= 50, "{statuses:?}");
+}

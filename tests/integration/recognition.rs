@@ -1,0 +1,76 @@
+//! Locks of programs without a recipe of their own.
+
+use harness::{Fixture, ObjectState, TIMEOUT, eventually, zookeeper};
+use serde_json::json;
+use zookeeper_client::{Acls, LockClient, LockOptions, LockPrefix};
+use zooscope_protocol::{Confidence, LockKind};
+
+use crate::lock_fixture::matching_lock;
+
+#[tokio::test]
+async fn unknown_lock_is_found_by_its_watches() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(killed) = fixture.kazoo().await else { return };
+    let Some(peer) = fixture.kazoo().await else { return };
+    let (console, path) = (&fixture.console, "/rust/app");
+    let observer = fixture.client().await;
+    for (ahead, name) in ["first", "second", "third", "fourth"].into_iter().enumerate() {
+        let peer = if ahead == 0 { &killed } else { &peer };
+        peer.create_client(name, "HandWrittenLock", path, json!({})).await;
+        peer.start_acquiring(name).await;
+        zookeeper::wait_for_children(&observer, path, ahead + 1).await;
+    }
+    // Listing the locks makes the console query watches.
+    let lock = eventually("the lock is listed", TIMEOUT, async || {
+        let locks = console.locks().await;
+        locks.into_iter().find(|body| body.lock.path.as_str() == path).ok_or("not yet")
+    })
+    .await
+    .lock;
+    assert_eq!((lock.kind, lock.confidence, lock.blocked), (LockKind::Mutex, Confidence::Likely, 3));
+
+    drop(killed);
+    peer.wait_for_state("second", ObjectState::Holding).await;
+    assert_eq!(matching_lock(console, &peer, path).await.lock.blocked, 2);
+    peer.release("second").await.unwrap();
+    peer.wait_for_state("third", ObjectState::Holding).await;
+    peer.release("third").await.unwrap();
+    peer.wait_for_state("fourth", ObjectState::Holding).await;
+    // A single contender has no watches.
+    assert_eq!(matching_lock(console, &peer, path).await.lock.held_by, 1);
+}
+
+#[tokio::test]
+async fn zookeeper_client_lock_is_recognised() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (first, second) = (fixture.client().await, fixture.client().await);
+    zookeeper::put(&first, "/z/lock", b"").await;
+    let options = || LockOptions::new(Acls::anyone_all());
+    let prefix = || LockPrefix::new_curator("/z/lock", "lock-").unwrap();
+    let held = first.lock(prefix(), b"one", options()).await.unwrap();
+    let waiting = tokio::spawn({
+        let second = second.clone();
+        async move { second.lock(prefix(), b"two", options()).await.map(LockClient::into_owned) }
+    });
+    let both = eventually("holder and waiter are shown", TIMEOUT, async || {
+        match fixture.console.lock("/z/lock").await {
+            Some(lock) if lock.lock.blocked == 1 => Ok(lock.lock),
+            other => Err(other),
+        }
+    })
+    .await;
+    assert!(both.recipe.0.contains(&"zookeeper-client.Lock".to_owned()), "{}", both.recipe);
+    assert_eq!(both.holders[0].path.as_str(), held.lock_path());
+    assert_eq!(both.holders[0].session.unwrap().to_string(), zookeeper::session_id(&first));
+    assert_eq!(both.holders[0].identity.as_deref(), Some("one"));
+    assert_eq!(both.waiters[0].session.unwrap().to_string(), zookeeper::session_id(&second));
+    drop(held);
+    let acquired = waiting.await.unwrap().unwrap();
+    eventually("the second client holds the lock", TIMEOUT, async || {
+        let lock = fixture.console.lock("/z/lock").await;
+        let holder = lock.as_ref().and_then(|lock| lock.lock.holders.first());
+        let holds = holder.is_some_and(|holder| holder.path.as_str() == acquired.lock_path());
+        if holds { Ok(()) } else { Err(lock) }
+    })
+    .await;
+}

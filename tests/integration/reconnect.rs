@@ -1,0 +1,206 @@
+//! Recovery from lost connections, sessions and servers, and from invalid replies.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use harness::proxy::Proxy;
+use harness::stream::StreamClient;
+use harness::zookeeper::{self, PERSISTENT};
+use harness::{Console, Fixture, TIMEOUT, eventually, wait};
+use serde_json::Value;
+use zookeeper_client::Client;
+use zooscope_protocol::api::JournalPage;
+use zooscope_protocol::{ChildRange, ClusterStatus, Content, EventKind, View, ZnodePath};
+
+use crate::mirror::assert_matches_tree;
+
+/// Ignores errors.
+async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {
+    let mut client: Option<Client> = None;
+    let mut n = 0_u64;
+    while !stop.load(Ordering::Relaxed) {
+        let Some(zk) = &client else {
+            client = Client::connector()
+                .with_session_timeout(zookeeper::SESSION_TIMEOUT)
+                .connect(&connect)
+                .await
+                .ok();
+            continue;
+        };
+        if zk.state().is_terminated() {
+            client = None;
+            continue;
+        }
+        n += 1;
+        let at = |n: u64| format!("/load/n{}", n % 400);
+        let done = tokio::time::timeout(Duration::from_secs(2), async {
+            zk.create(&at(n), b"x", &PERSISTENT).await.ok();
+            zk.set_data(&at(n / 2), n.to_string().as_bytes(), None).await.ok();
+            zk.delete(&at(n + 200), None).await.ok();
+        });
+        if done.await.is_err() || zk.state() == zookeeper_client::SessionState::Disconnected {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+}
+
+async fn wait_for_status(
+    console: &Console,
+    limit: Duration,
+    wanted: impl Fn(ClusterStatus) -> bool,
+) -> Option<String> {
+    eventually("the mirror has the expected status", limit, async || {
+        let cluster = console.cluster_info().await;
+        if wanted(cluster.info.status) { Ok(cluster.info.error) } else { Err(cluster) }
+    })
+    .await
+}
+
+async fn journal_gaps(console: &Console) -> Vec<String> {
+    let page: JournalPage = console.get_json("/clusters/test/events?limit=10000").await;
+    let gaps = page.events.into_iter().filter(|event| event.kind == EventKind::Gap);
+    gaps.filter_map(|event| event.note).collect()
+}
+
+#[tokio::test]
+async fn killed_server_is_mirrored_again() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::create_children(&client, "/still", "n", 2_000, b"x").await;
+    zookeeper::put(&client, "/load", b"").await;
+    for _ in 0..wait::env_count("ZOOSCOPE_KILLS", 1) {
+        kill_under_load(&mut fixture).await;
+    }
+    let gaps = journal_gaps(&fixture.console).await;
+    assert!(gaps.iter().any(|note| note.contains("disconnected for")), "{gaps:?}");
+}
+
+async fn kill_under_load(fixture: &mut Fixture) {
+    let connect = fixture.zookeeper.connect();
+    let stop = Arc::new(AtomicBool::new(false));
+    let loads: Vec<_> =
+        (0..3).map(|_| tokio::spawn(write_until_stopped(connect.clone(), stop.clone()))).collect();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+
+    fixture.zookeeper.kill9();
+    let error =
+        wait_for_status(&fixture.console, Duration::from_secs(5), |status| status == ClusterStatus::Stale)
+            .await;
+    assert!(error.is_some_and(|error| error.len() > 20), "the reason is shown");
+    assert!(!fixture.console.children("/still").await.is_empty(), "the last known state is still shown");
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    fixture.zookeeper.restart().await.unwrap();
+    let back = Instant::now();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    stop.store(true, Ordering::Relaxed);
+    for load in loads {
+        load.await.unwrap();
+    }
+    let observer = fixture.client().await;
+    // `make soak` runs this test alone.
+    let limit = Duration::from_secs(if wait::env_count("ZOOSCOPE_KILLS", 1) > 1 { 5 } else { 20 });
+    assert_matches_tree(&fixture.console, &observer, "/", limit.saturating_sub(back.elapsed())).await;
+    wait_for_status(&fixture.console, limit, |status| status == ClusterStatus::Live).await;
+}
+
+#[tokio::test]
+async fn new_session_streams_only_differences() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::create_children(&client, "/kept", "n", 500, b"x").await;
+    let proxy = Proxy::start(&fixture.zookeeper.connect()).await;
+    let connect = proxy.connect();
+    let config = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\nsession_timeout_ms = 2000\n");
+    let console = Console::start_configured(&config).await;
+    let before = console.wait_until_live(TIMEOUT).await;
+    let mut stream = StreamClient::open(&console).await;
+    let path = ZnodePath::parse("/kept").unwrap();
+    let id = stream.subscribe(View::Children(ChildRange::first(path, 1_000))).await;
+    let shows = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
+    stream.wait_for(id, Duration::from_secs(5), "all children", shows(500)).await;
+    let counts = stream.counts;
+
+    proxy.cut();
+    wait_for_status(&console, Duration::from_secs(5), |status| status != ClusterStatus::Live).await;
+    zookeeper::put(&client, "/kept/while-it-was-blind", b"").await;
+    client.delete("/kept/n000007", None).await.unwrap();
+    zookeeper::put(&client, "/kept/and-another", b"").await;
+    // Longer than the session timeout.
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    proxy.heal();
+    let after = console.wait_until_live(Duration::from_secs(20)).await;
+    assert_ne!(before.info.session, after.info.session, "the session id has changed");
+    stream.wait_for(id, Duration::from_secs(5), "the differences", shows(501)).await;
+    assert_eq!(stream.counts.snapshots, counts.snapshots, "no snapshot is sent again");
+    let bytes = stream.counts.bytes - counts.bytes;
+    assert!(bytes < 4_000, "{bytes} bytes for three changes");
+    let gaps = journal_gaps(&console).await;
+    assert!(
+        gaps.iter().any(|note| note.contains("4 znodes differ")),
+        "two created, one deleted, one parent changed: {gaps:?}"
+    );
+}
+
+#[tokio::test]
+async fn flapping_connection_loses_no_changes() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    let proxy = Proxy::start(&fixture.zookeeper.connect()).await;
+    let console = Console::start_live(&proxy.connect()).await;
+    for n in 0..10 {
+        zookeeper::put(&client, &format!("/flap/n{n}"), b"").await;
+        proxy.reset();
+        zookeeper::put(&client, &format!("/flap/m{n}"), b"").await;
+        client.delete(&format!("/flap/n{n}"), None).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(150)).await;
+    }
+    assert_matches_tree(&console, &client, "/flap", Duration::from_secs(10)).await;
+    wait_for_status(&console, Duration::from_secs(5), |status| status == ClusterStatus::Live).await;
+}
+
+#[tokio::test]
+async fn unresponsive_server_makes_mirror_stale() {
+    let Some(fixture) = Fixture::start().await else { return };
+    fixture.zookeeper.pause().unwrap();
+    let frozen = Instant::now();
+    wait_for_status(&fixture.console, Duration::from_secs(15), |status| status == ClusterStatus::Stale).await;
+    let noticed = frozen.elapsed();
+    fixture.zookeeper.resume().unwrap();
+    wait_for_status(&fixture.console, Duration::from_secs(15), |status| status == ClusterStatus::Live).await;
+    assert!(noticed < Duration::from_secs(6), "detected after {noticed:?}");
+}
+
+#[tokio::test]
+async fn invalid_reply_length_ends_session() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let connect = fixture.zookeeper.connect();
+    let client = fixture.client().await;
+    zookeeper::create_children(&client, "/sound", "n", 500, b"x").await;
+    let proxy = Proxy::start(&connect).await;
+    let console = Console::start_live(&proxy.connect()).await;
+    for (number, length) in [i32::MAX, i32::MIN, -2, -1, 0, 64 * 1024 * 1024 + 1].into_iter().enumerate() {
+        let (before, sessions) = (console.resident_kib(), proxy.connections());
+        proxy.inject(&[&length.to_be_bytes()[..], &[0; 4_096]].concat());
+        eventually("a new session is opened", Duration::from_secs(20), async || {
+            let log = console.log();
+            let reported = log.matches("which is invalid or too long").count();
+            if reported > number && proxy.connections() > sessions { Ok(()) } else { Err(log) }
+        })
+        .await;
+        console.wait_until_live(Duration::from_secs(20)).await;
+        eventually("the journal has a gap", TIMEOUT, async || {
+            let events: Value = console.get_json("/clusters/test/events?limit=10000").await;
+            let gaps =
+                events["events"].as_array().unwrap().iter().filter(|event| event["kind"] == "gap").count();
+            if gaps > number { Ok(()) } else { Err(events) }
+        })
+        .await;
+        if let (Some(before), Some(after)) = (before, console.resident_kib()) {
+            assert!(after < before + 64 * 1024, "{length}: {before} KiB before, {after} KiB after");
+        }
+    }
+    zookeeper::put(&client, "/sound/after", b"x").await;
+    assert_matches_tree(&console, &client, "/sound", Duration::from_secs(10)).await;
+    assert!(!console.log().contains("panicked"), "{}", console.log());
+}

@@ -1,0 +1,192 @@
+//! Forced releases and revocation requests with Curator.
+
+use std::time::{Duration, Instant};
+
+use harness::{ObjectState, TIMEOUT, eventually, zookeeper};
+use serde_json::{Value, json};
+use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::api::LockBody;
+use zooscope_protocol::remedy::{Remedy, RemedyKind};
+use zooscope_protocol::{Action, MemberState, RefusalCode, Target};
+
+use crate::curator_recipes::{fixture, queue_for_leases};
+use crate::lock_fixture::{LockFixture, clause_codes, matching_lock, release_action};
+
+#[tokio::test]
+async fn released_mutex_passes_down_its_queue() {
+    let Some(fixture) = fixture().await else { return };
+    fixture.force_release_down_the_queue("/freed/mutex", "InterProcessMutex").await;
+}
+
+#[tokio::test]
+async fn released_readers_admit_waiting_writer() {
+    let Some(fixture) = fixture().await else { return };
+    fixture.force_release_readers_and_writers().await;
+}
+
+#[tokio::test]
+async fn released_semaphore_lease_passes_to_next() {
+    let Some(fixture) = fixture().await else { return };
+    for (path, kind, leases) in [
+        ("/freed/semaphore", "InterProcessSemaphoreV2", 2),
+        ("/freed/semaphore-mutex", "InterProcessSemaphoreMutex", 1),
+    ] {
+        let names = fixture.create_contenders(path, &[kind; 4], json!({"leases": leases})).await;
+        queue_for_leases(fixture, path, &names, leases).await;
+        let lock = fixture.verified_lock(path).await.lock;
+        for waiter in &lock.waiters {
+            let refused = fixture.console().plan(&release_action(waiter)).await.unwrap_err();
+            let inner = waiter.state == MemberState::Waiting;
+            let code = if inner { RefusalCode::NotAllowed } else { RefusalCode::NotHolder };
+            assert_eq!(refused.code, code, "{path}: {}", refused.detail);
+        }
+        fixture.force_release(path, 0).await;
+        fixture.release_late(path, &names[0]).await;
+        let lock = matching_lock(fixture.console(), &fixture.peer, path).await.lock;
+        assert_eq!(lock.held_by as usize, leases, "all leases are used");
+        fixture.force_release(path, 0).await;
+        fixture.release_late(path, &names[1]).await;
+        for name in &names[2..] {
+            fixture.peer.wait_for_state(name, ObjectState::Holding).await;
+            fixture.peer.release(name).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn released_election_has_second_leader() {
+    let Some(fixture) = fixture().await else { return };
+    for (path, kind) in [("/freed/latch", "LeaderLatch"), ("/freed/selector", "LeaderSelector")] {
+        let names = fixture.queue_contenders(path, &[kind; 3], json!({})).await;
+        let asked = remedy(&fixture.verified_lock(path).await, RemedyKind::Revoke);
+        assert!(!asked.offered, "{path}: {asked:?}");
+        fixture.force_release(path, 0).await;
+        fixture.release_late(path, &names[0]).await;
+        fixture.force_release(path, 0).await;
+        fixture.release_late(path, &names[1]).await;
+        fixture.peer.release(&names[2]).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn evict_releases_multi_lock_at_all_paths() {
+    let Some(fixture) = fixture().await else { return };
+    let paths = ["/freed/multi/a", "/freed/multi/b"];
+    let names = fixture
+        .create_contenders("/freed/multi", &["InterProcessMultiLock"; 2], json!({"paths": paths}))
+        .await;
+    let peer = &fixture.peer;
+    peer.start_acquiring(&names[0]).await;
+    let observer = fixture.observer().await;
+    for path in paths {
+        zookeeper::wait_for_children(&observer, path, 1).await;
+        peer.wait_for_state(&format!("{}@{path}", names[0]), ObjectState::Holding).await;
+    }
+    peer.start_acquiring(&names[1]).await;
+    zookeeper::wait_for_children(&observer, paths[0], 2).await;
+    eventually("the waiter is shown", TIMEOUT, async || match fixture.console().lock(paths[0]).await {
+        Some(lock) if lock.lock.blocked == 1 => Ok(()),
+        other => Err(other.map(|lock| lock.lock.blocked)),
+    })
+    .await;
+    let session = fixture.console().wait_for_holder(paths[0]).await.session.unwrap();
+    let (plan, _) = fixture.console().execute_action(&Action::Evict(SessionTarget { session })).await;
+    let codes = clause_codes(&plan);
+    let next = codes.iter().filter(|code| matches!(**code, "next_holder" | "nobody_waits"));
+    assert_eq!(next.count(), 2, "{codes:?}");
+    for path in paths {
+        peer.wait_for_state(&format!("{}@{path}", names[1]), ObjectState::Holding).await;
+        assert_eq!(peer.report().await.get(&format!("{}@{path}", names[0])).unwrap().holds, Some(true));
+    }
+    for name in &names {
+        peer.release(name).await.unwrap();
+    }
+}
+
+fn remedy(lock: &LockBody, kind: RemedyKind) -> Remedy {
+    let remedies = &lock.remedies.as_ref().unwrap()[0].remedies;
+    remedies.iter().find(|remedy| remedy.kind == kind).unwrap().clone()
+}
+
+/// `holder` has the options of the first contender.
+async fn create_holder_and_waiter(
+    fixture: &LockFixture,
+    path: &str,
+    holder: Value,
+) -> (LockBody, [String; 2]) {
+    let names = [format!("{path}#holder"), format!("{path}#waiter")];
+    let client = json!({"do": "client", "client": names[0], "default_data": holder["default_data"]});
+    fixture.peer.command(client).await;
+    fixture.peer.create(&names[0], &names[0], "InterProcessMutex", path, holder).await;
+    fixture.peer.create_client(&names[1], "InterProcessMutex", path, json!({})).await;
+    let observer = fixture.observer().await;
+    fixture.peer.queue_up(&observer, path, &[&names[0], &names[1]]).await;
+    (fixture.verified_lock(path).await, names)
+}
+
+#[tokio::test]
+async fn revocable_holder_releases_when_asked() {
+    let Some(fixture) = fixture().await else { return };
+    let path = "/asked/listens";
+    let (lock, names) =
+        create_holder_and_waiter(fixture, path, json!({"revocable": true, "lets_go": true})).await;
+    let asked = remedy(&lock, RemedyKind::Revoke);
+    assert!(asked.offered, "{asked:?}");
+    let stop = eventually("the client's address is known", TIMEOUT, async || {
+        let stop = remedy(&fixture.console().lock(path).await.unwrap(), RemedyKind::Stop);
+        if stop.client.is_some() { Ok(stop) } else { Err(stop) }
+    })
+    .await;
+    assert!(stop.offered && stop.client.unwrap().starts_with("127.0.0.1:"));
+    assert_eq!(stop.expires, None, "it is connected");
+    let (plan, executed) = fixture.console().execute_action(&Action::Revoke(asked.target.unwrap())).await;
+    assert_eq!(plan.warnings, [], "its watch shows that it can be revoked");
+    assert_eq!(executed.gone, Some(true));
+    fixture.peer.wait_for_state(&names[1], ObjectState::Holding).await;
+    fixture.peer.wait_for_state(&names[0], ObjectState::Idle).await;
+    let old = fixture.peer.report().await.get(&names[0]).unwrap().clone();
+    assert_eq!(old.holds, Some(false), "the client knows that it has released the lock");
+    assert_eq!(fixture.library_state(&names[0]).await["revocations"], 1);
+    let outcome =
+        fixture.console().audit().await.items.into_iter().find(|line| line.audit_id == executed.audit_id);
+    assert_eq!(outcome.unwrap().detail.as_deref(), Some("the holder released the lock"));
+}
+
+#[tokio::test]
+async fn ignored_revocation_is_reported() {
+    let Some(fixture) = fixture().await else { return };
+    let path = "/asked/stubborn";
+    let (lock, names) = create_holder_and_waiter(fixture, path, json!({"revocable": true})).await;
+    let began = Instant::now();
+    let (_, executed) =
+        fixture.console().execute_action(&Action::Revoke(Target::from(&lock.lock.holders[0]))).await;
+    assert_eq!(executed.gone, Some(false));
+    assert!(began.elapsed() < Duration::from_secs(30));
+    assert_eq!(fixture.library_state(&names[0]).await["revocations"], 1);
+    assert_eq!(fixture.peer.report().await.get(&names[0]).unwrap().state, ObjectState::Holding);
+    fixture.force_release(path, 0).await;
+    fixture.release_late(path, &names[0]).await;
+}
+
+#[tokio::test]
+async fn non_revocable_holder_is_not_asked() {
+    let Some(fixture) = fixture().await else { return };
+    // By default Curator writes the client's address as data.
+    let (lock, _) = create_holder_and_waiter(fixture, "/asked/plain", json!({})).await;
+    let asked = remedy(&lock, RemedyKind::Revoke);
+    assert!(!asked.offered && asked.why.contains("has data"), "{asked:?}");
+    // Without data it could be asked, but it doesn't watch its znode.
+    let (lock, names) = create_holder_and_waiter(fixture, "/asked/deaf", json!({"default_data": ""})).await;
+    let revocation = eventually("the missing watch is known", Duration::from_secs(30), async || {
+        let revocation = remedy(&fixture.console().lock("/asked/deaf").await.unwrap(), RemedyKind::Revoke);
+        if revocation.offered { Err(revocation) } else { Ok(revocation) }
+    })
+    .await;
+    assert!(revocation.why.contains("does not watch its own znode"), "{revocation:?}");
+    let holder = &lock.lock.holders[0];
+    let refused = fixture.console().plan(&Action::Revoke(holder.into())).await.unwrap_err();
+    assert_eq!(refused.code, RefusalCode::NotAllowed);
+    let (data, _) = fixture.observer().await.get_data(holder.path.as_str()).await.unwrap();
+    assert_eq!(data, b"", "the znode has not changed");
+    fixture.hand_over(&names[0], &[&names[1]]).await;
+}

@@ -1,0 +1,327 @@
+//! Checks the required role of every route. A route that is missing here fails the test.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use harness::transaction_log::write_counts;
+use harness::{Console, Fixture, TIMEOUT, User, eventually, zookeeper};
+use reqwest::header::HeaderMap;
+use serde_json::{Value, json};
+use zooscope_protocol::{RefusalCode, Role, Target};
+
+use crate::auth::start_with_users;
+use crate::queue_fixture::{create_items, dead_letter_action};
+
+const ROUTER_SOURCE: &str = include_str!("../../server/src/http.rs");
+
+/// Reads the source of the router.
+fn routes() -> Vec<(String, String)> {
+    let api: Vec<&str> =
+        ROUTER_SOURCE.split("let api = Router::new()").nth(1).unwrap().splitn(2, ".fallback(").collect();
+    let read = |text: &str, base: &str| -> Vec<(String, String)> {
+        let routes = text.split(".route(\"").skip(1).map(|rest| {
+            let (path, rest) = rest.split_once("\", ").unwrap();
+            let handlers = rest.split_once("\n").map_or(rest, |(line, _)| line);
+            (path.to_owned(), handlers.to_owned())
+        });
+        let methods = routes.flat_map(|(path, handlers)| {
+            let own = move |method: &&str| {
+                [format!(".{method}("), format!("{method}(")].iter().any(|call| {
+                    handlers.starts_with(call.as_str()) || handlers.contains(&format!(").{method}("))
+                })
+            };
+            let found: Vec<_> =
+                ["get", "post", "delete", "put", "patch", "any"].into_iter().filter(|m| own(m)).collect();
+            assert!(!found.is_empty(), "no method found for {path}");
+            found.into_iter().map(move |method| (method.to_uppercase(), path.clone())).collect::<Vec<_>>()
+        });
+        methods.map(|(method, path)| (method, format!("{base}{path}"))).collect()
+    };
+    [read(api[0], "/api/v1"), read(api[1], "")].concat()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum RequiredAccess {
+    Public,
+    Role(Role),
+}
+
+/// The required role and a valid body of each route.
+fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Value)> {
+    use RequiredAccess::{Public, Role as Of};
+    let target = json!({"type": "release", "path": "/nowhere/x", "czxid": "1", "version": 0});
+    let declaration =
+        json!({"name": "n", "path": "/declared/*", "kind": "mutex", "members": "n-(?<sequence>\\d+)"});
+    let execute = json!({"reason": "a test", "idempotency_key": "k", "confirm": "x"});
+    let bulk = json!({"action": {"type": "requeue"}, "select": {"queue": "/nowhere"}});
+    let decide = json!({"digest": "x", "reason": ""});
+    let (viewer, operator, admin) = (Of(Role::Viewer), Of(Role::Operator), Of(Role::Admin));
+    let look = |path: &'static str| (("GET", path), (viewer, Value::Null));
+    BTreeMap::from([
+        look("/api/v1/clusters"),
+        look("/api/v1/clusters/{cluster}/locks"),
+        look("/api/v1/clusters/{cluster}/locks/at"),
+        look("/api/v1/clusters/{cluster}/queues"),
+        look("/api/v1/clusters/{cluster}/queues/at"),
+        look("/api/v1/clusters/{cluster}/queues/items"),
+        look("/api/v1/clusters/{cluster}/deadlocks"),
+        look("/api/v1/clusters/{cluster}/sessions"),
+        look("/api/v1/clusters/{cluster}/sessions/at"),
+        look("/api/v1/clusters/{cluster}/sources"),
+        look("/api/v1/clusters/{cluster}/waits"),
+        look("/api/v1/clusters/{cluster}/findings"),
+        look("/api/v1/clusters/{cluster}/history/contention"),
+        look("/api/v1/clusters/{cluster}/incidents"),
+        look("/api/v1/clusters/{cluster}/incidents/{id}"),
+        look("/api/v1/clusters/{cluster}/node"),
+        look("/api/v1/clusters/{cluster}/node/data"),
+        look("/api/v1/clusters/{cluster}/node/values"),
+        look("/api/v1/clusters/{cluster}/children"),
+        look("/api/v1/clusters/{cluster}/export"),
+        look("/api/v1/clusters/{cluster}/search"),
+        look("/api/v1/clusters/{cluster}/events"),
+        look("/api/v1/clusters/{cluster}/history"),
+        look("/api/v1/clusters/{cluster}/history/step"),
+        look("/api/v1/clusters/{cluster}/history/lock"),
+        look("/api/v1/clusters/{cluster}/stream"),
+        look("/api/v1/clusters/{cluster}/may"),
+        look("/api/v1/clusters/{cluster}/bulk"),
+        look("/api/v1/clusters/{cluster}/bulk/{digest}"),
+        look("/api/v1/recipes"),
+        look("/api/v1/audit"),
+        look("/api/v1/audit/export"),
+        look("/api/v1/audit/{id}"),
+        look("/api/v1/session"),
+        look("/api/v1/approvals"),
+        look("/api/v1/sign-ins"),
+        look("/metrics"),
+        (("POST", "/api/v1/clusters/{cluster}/plans"), (operator, target)),
+        // An unknown plan is reported before missing permissions.
+        (("POST", "/api/v1/clusters/{cluster}/plans/{digest}/execute"), (viewer, execute.clone())),
+        (("POST", "/api/v1/clusters/{cluster}/bulk"), (operator, bulk)),
+        (("POST", "/api/v1/clusters/{cluster}/bulk/{digest}/execute"), (viewer, execute.clone())),
+        (("POST", "/api/v1/clusters/{cluster}/bulk/{digest}/stop"), (operator, json!({}))),
+        (("POST", "/api/v1/clusters/{cluster}/recipes/try"), (operator, declaration.clone())),
+        (("POST", "/api/v1/clusters/{cluster}/incidents/{id}/mute"), (operator, json!({"minutes": 1}))),
+        (("POST", "/api/v1/recipes"), (admin, declaration.clone())),
+        (("PUT", "/api/v1/recipes/{name}"), (admin, declaration)),
+        (("DELETE", "/api/v1/recipes/{name}"), (admin, Value::Null)),
+        (("POST", "/api/v1/freeze"), (operator, json!({"on": true, "reason": "a test"}))),
+        (("POST", "/api/v1/approvals/{id}/approve"), (admin, decide.clone())),
+        (("POST", "/api/v1/approvals/{id}/reject"), (admin, decide)),
+        (("POST", "/api/v1/session/step-up"), (viewer, json!({"password": "wrong password"}))),
+        (("POST", "/api/v1/sign-ins/end-others"), (viewer, json!({}))),
+        (("POST", "/api/v1/sign-ins/{id}/end"), (viewer, json!({}))),
+        (("GET", "/api/v1/login"), (Public, Value::Null)),
+        (("POST", "/api/v1/login"), (Public, json!({"user": "nobody-at-all", "password": "wrong"}))),
+        // Skipped, because it ends the session.
+        (("POST", "/api/v1/logout"), (Public, json!({}))),
+        (("GET", "/oidc/start"), (Public, Value::Null)),
+        (("GET", "/oidc/callback"), (Public, Value::Null)),
+        // The logout token in the body authenticates the request.
+        (("POST", "/oidc/backchannel"), (Public, json!({}))),
+        (("GET", "/healthz"), (Public, Value::Null)),
+        (("GET", "/readyz"), (Public, Value::Null)),
+    ])
+}
+
+pub(crate) fn mutating_routes() -> Vec<(String, String, Value)> {
+    let rows = access_table().into_iter().filter(|((method, _), _)| *method != "GET");
+    rows.map(|((method, path), (_, body))| (method.to_owned(), path.to_owned(), body)).collect()
+}
+
+/// Fills in the placeholders.
+pub(crate) fn example_url(path: &str) -> String {
+    let path = path.replace("{cluster}", "test").replace("{digest}", "no-such-digest");
+    let path = path.replace("{id}", "no-such-id").replace("{name}", "no-such-name");
+    let query = match path.rsplit('/').next() {
+        Some("at") if path.contains("sessions") => "?session=0x1",
+        Some("export") if path.contains("audit") => "?format=json",
+        Some("at" | "items" | "node" | "data" | "children" | "export" | "may") => "?path=/",
+        _ => "",
+    };
+    format!("{path}{query}")
+}
+
+async fn request(
+    console: &Console,
+    user: &User<'_>,
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> (u16, Option<RefusalCode>) {
+    let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build().unwrap();
+    let headers: HeaderMap =
+        if method == "GET" || method == "HEAD" { HeaderMap::new() } else { console.site_headers() };
+    let request = client.request(method.parse().unwrap(), console.url(&example_url(path))).headers(headers);
+    let request = user.headers().iter().fold(request, |request, (name, value)| request.header(name, value));
+    let request = if body.is_null() { request } else { request.json(body) };
+    let response = request.send().await.unwrap();
+    let status = response.status().as_u16();
+    let text = response.text().await.unwrap_or_default();
+    let code = serde_json::from_str::<Value>(&text).ok();
+    (status, code.and_then(|value| serde_json::from_value(value["code"].clone()).ok()))
+}
+
+#[tokio::test]
+async fn routes_enforce_roles() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let console = &fixture.console;
+    let table = access_table();
+    let routes = routes();
+    assert!(routes.len() > 30, "the router was parsed: {routes:?}");
+    let in_router: BTreeSet<_> =
+        routes.iter().map(|(method, path)| (method.as_str(), path.as_str())).collect();
+    let in_table: BTreeSet<_> = table.keys().copied().collect();
+    assert_eq!(in_router, in_table, "the table lists all routes");
+    let nobody = User::with_headers(console, &[]);
+    let [vic, ann, bob] = User::sign_in_each(console, ["vic", "ann", "bob"]).await;
+    let everybody = [
+        (RequiredAccess::Public, &nobody),
+        (RequiredAccess::Role(Role::Viewer), &vic),
+        (RequiredAccess::Role(Role::Operator), &ann),
+        (RequiredAccess::Role(Role::Admin), &bob),
+    ];
+    for ((method, path), (least, body)) in &table {
+        if *path == "/api/v1/logout" {
+            continue;
+        }
+        for (role, user) in everybody {
+            let (status, code) = request(console, user, method, path, body).await;
+            let is_protected = matches!(
+                (role, status, code),
+                (RequiredAccess::Public, 401, Some(RefusalCode::NotSignedIn))
+                    | (RequiredAccess::Role(_), 403, Some(RefusalCode::Forbidden))
+            );
+            assert_eq!(is_protected, role < *least, "{method} {path} as {role:?}: {status} {code:?}");
+            assert!(status != 500, "{method} {path} as {role:?}");
+            if *path == "/api/v1/freeze" && !is_protected {
+                let unfreeze = json!({"on": false, "reason": "a test"});
+                assert_eq!(bob.post("/freeze", &unfreeze).await.status, 200);
+            }
+        }
+        let (status, _) = request(console, &bob, "PATCH", path, &json!({})).await;
+        assert_eq!(status, 405, "PATCH {path}");
+    }
+    // Anonymous callers cannot find out which URLs exist.
+    let (status, code) = request(console, &nobody, "GET", "/api/v1/no/such/address", &Value::Null).await;
+    assert_eq!((status, code), (401, Some(RefusalCode::NotSignedIn)));
+    let (status, code) = request(console, &bob, "GET", "/api/v1/no/such/address", &Value::Null).await;
+    assert_eq!((status, code), (404, Some(RefusalCode::NotFound)));
+}
+
+#[tokio::test]
+async fn get_requests_change_nothing() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    let bob = User::sign_in(console, "bob").await;
+    let before = zookeeper::walk(&client, "/").await;
+    let audit: Value = bob.get_json("/audit?limit=1000").await;
+    // Exports of znodes are in the audit log.
+    for (method, path) in routes().into_iter().filter(|(_, path)| !path.ends_with("{cluster}/export")) {
+        for looks in ["GET", "HEAD"] {
+            let (status, _) = request(console, &bob, looks, &path, &Value::Null).await;
+            let expected = if method == "GET" {
+                status != 405
+            } else {
+                // These support GET too.
+                let both =
+                    ["/api/v1/recipes", "/api/v1/login"].contains(&path.as_str()) || path.ends_with("/bulk");
+                status == 405 || both
+            };
+            assert!(expected && status != 500, "{looks} {path}: {status}");
+        }
+    }
+    assert_eq!(zookeeper::walk(&client, "/").await, before);
+    assert_eq!(bob.get_json::<Value>("/audit?limit=1000").await, audit);
+    assert_eq!(bob.get_json::<Value>("/recipes").await["kept"], json!([]));
+}
+
+/// Tries all changes, with real znodes and digests.
+async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expected: RefusalCode) {
+    let console = &fixture.console;
+    let all = console.wait_for_items("/off/queue", 3).await;
+    let target = serde_json::to_value(Target::from(&all[0])).unwrap();
+    for kind in [
+        "release",
+        "revoke",
+        "requeue",
+        "give_back",
+        "dead_letter",
+        "replay",
+        "delete",
+        "delete_tree",
+        "cure",
+    ] {
+        let mut action = target.clone();
+        action["type"] = json!(kind);
+        let reply = console.post("/clusters/test/plans", &action).await;
+        assert_eq!(reply.problem().code, expected, "{kind}: {}", reply.text);
+    }
+    for action in [
+        json!({"type": "evict", "session": "0x0000000000000001"}),
+        json!({"type": "put", "queue": "/off/queue", "data": "eA=="}),
+        json!({"type": "create", "path": "/off/new"}),
+    ] {
+        assert_eq!(console.post("/clusters/test/plans", &action).await.problem().code, expected, "{action}");
+    }
+    for kind in ["requeue", "dead_letter", "delete"] {
+        let bulk = json!({"action": {"type": kind}, "select": {"queue": "/off/queue"}});
+        let reply = console.post("/clusters/test/bulk", &bulk).await;
+        assert_eq!(reply.problem().code, expected, "{kind}: {}", reply.text);
+    }
+    for digest in digests {
+        for kind in ["plans", "bulk"] {
+            let execute = json!({"reason": "requested by a test", "idempotency_key": "off", "confirm": "3"});
+            let reply = console.post(&format!("/clusters/test/{kind}/{digest}/execute"), &execute).await;
+            assert_ne!(reply.status, 200, "{kind}: {}", reply.text);
+        }
+    }
+    for (method, path, body) in mutating_routes() {
+        // These don't change ZooKeeper.
+        if ["freeze", "log", "sign-ins"].iter().any(|own| path.contains(own)) {
+            continue;
+        }
+        let request = console.request(&method, example_url(&path).trim_start_matches("/api/v1"));
+        let reply = console.send(request.headers(console.site_headers()).json(&body)).await;
+        let refused = reply.status >= 400 && reply.status != 500;
+        assert!(refused || path.contains("/try"), "{method} {path}: {}", reply.text);
+    }
+}
+
+#[tokio::test]
+async fn frozen_or_read_only_console_writes_nothing() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    create_items(&client, "/off/queue", "item", 3).await;
+    let all = fixture.console.wait_for_items("/off/queue", 3).await;
+    let action = dead_letter_action(&all[0]);
+    let plan = fixture.console.plan(&action).await.unwrap();
+    let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/off/queue"}});
+    let bulk: Value = fixture.console.post("/clusters/test/bulk", &bulk).await.json();
+    let digests = [plan.digest.clone(), bulk["digest"].as_str().unwrap().to_owned()];
+    let before = write_counts(fixture.zookeeper.directory());
+    assert!(!before.is_empty(), "the transaction log was read");
+    let tree = zookeeper::walk(&client, "/").await;
+
+    // Existing plans are refused too.
+    let on = json!({"on": true, "reason": "a test"});
+    assert_eq!(fixture.console.post("/freeze", &on).await.status, 200);
+    assert_changes_are_refused(&fixture, &digests, RefusalCode::Frozen).await;
+    let unfreeze = json!({"on": false, "reason": "a test"});
+    assert_eq!(fixture.console.post("/freeze", &unfreeze).await.status, 200);
+
+    let connect = format!("test={}", fixture.zookeeper.connect());
+    fixture.console.restart_with(&[&connect], &["--read-only"]).await;
+    fixture.console.wait_until_live(TIMEOUT).await;
+    assert_changes_are_refused(&fixture, &digests, RefusalCode::ReadOnly).await;
+    assert_eq!(write_counts(fixture.zookeeper.directory()), before, "the transaction log has no new writes");
+    assert_eq!(zookeeper::walk(&client, "/").await, tree);
+
+    // Shows that the transaction log contains the console's writes.
+    fixture.console.restart_with(&[&connect], &[]).await;
+    fixture.console.wait_until_live(TIMEOUT).await;
+    eventually("the action can be planned", TIMEOUT, async || fixture.console.plan(&action).await).await;
+    fixture.console.execute_action(&action).await;
+    assert_ne!(write_counts(fixture.zookeeper.directory()), before);
+}

@@ -1,0 +1,162 @@
+//! The search for znodes.
+
+use futures::future::join_all;
+use harness::console::{CLUSTER, encode_query};
+use harness::{Fixture, TIMEOUT, User, eventually, zookeeper};
+use zooscope_protocol::RefusalCode;
+use zooscope_protocol::search::SearchPage;
+
+use crate::auth::start_with_users;
+
+/// Viewers don't see `/hidden`, nor the data in `/masked`.
+const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n\
+                     [[mask]]\npath = '/masked/**'\nunless = 'operator'\n";
+
+fn address(query: &str) -> String {
+    format!("/clusters/{CLUSTER}/search?q={}", encode_query(query))
+}
+
+fn paths(page: &SearchPage) -> Vec<&str> {
+    page.items.iter().map(|found| found.path.as_str()).collect()
+}
+
+#[tokio::test]
+async fn znodes_are_found_by_name_and_data() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    zookeeper::put(&client, "/config/billing", b"{\"max_batch\": 500}").await;
+    zookeeper::put(&client, "/config/max_batch-docs", b"").await;
+    let long = [&[b'x'; 5_000][..], b"max_batch"].concat();
+    zookeeper::put(&client, "/config/long", &long).await;
+    console.wait_for_znode("/config/long").await;
+    let search = async |query: &str| console.get_json::<SearchPage>(&address(query)).await;
+
+    let found = search("MAX_BATCH").await;
+    assert_eq!(paths(&found), ["/config/billing", "/config/max_batch-docs"]);
+    assert_eq!((found.searched, found.truncated, &found.next), (found.total, 1, &None));
+    assert_eq!(found.items[0].data.as_ref().unwrap().matched, "max_batch");
+    for (query, expected) in [
+        (r#"/"max_batch": \d+/"#, &["/config/billing"][..]),
+        ("path:/config size:>4k newer:1h", &["/config/long"]),
+        ("/config/billing", &["/config/billing"]),
+        ("max_batch path:/other/**", &[]),
+    ] {
+        assert_eq!(paths(&search(query).await), expected, "{query}");
+    }
+
+    // The cursor may be deleted between two pages.
+    let first = console.get_json::<SearchPage>(&format!("{}&limit=1", address("max_batch"))).await;
+    assert_eq!(paths(&first), ["/config/billing"]);
+    let next = first.next.unwrap();
+    client.delete(next.as_str(), None).await.unwrap();
+    eventually("the deletion is mirrored", TIMEOUT, async || {
+        match search("name:billing").await.items.len() {
+            0 => Ok(()),
+            other => Err(other),
+        }
+    })
+    .await;
+    let after = format!("{}&after={}", address("max_batch"), encode_query(next.as_str()));
+    assert_eq!(paths(&console.get_json(&after).await), ["/config/max_batch-docs"]);
+}
+
+#[tokio::test]
+async fn search_reveals_no_hidden_or_masked_znode() {
+    let Some(fixture) = start_with_users(RULES).await else { return };
+    let client = fixture.client().await;
+    for path in ["/hidden/a", "/masked/a", "/open/a"] {
+        zookeeper::put(&client, path, b"canary").await;
+    }
+    let [vic, ann] = User::sign_in_each(&fixture.console, ["vic", "ann"]).await;
+    eventually("everything is mirrored", TIMEOUT, async || {
+        let found: SearchPage = ann.get_json(&address("canary")).await;
+        if found.items.len() == 3 { Ok(()) } else { Err(found) }
+    })
+    .await;
+    for query in ["canary", "data:/^c/", "name:a size:6 data:/./"] {
+        assert_eq!(paths(&vic.get_json(&address(query)).await), ["/open/a"], "{query}");
+    }
+    let names: SearchPage = vic.get_json(&address("name:a size:6")).await;
+    assert_eq!(paths(&names), ["/masked/a", "/open/a"], "its name is visible");
+    let total = async |user: &User<'_>| user.get_json::<SearchPage>(&address("x")).await.total;
+    assert_eq!(total(&vic).await + 2, total(&ann).await);
+    let after = format!("{}&after=/hidden/a", address("canary"));
+    assert_eq!(paths(&vic.get_json(&after).await), ["/open/a"]);
+}
+
+/// All pages of a search for "canary" in all data as one.
+async fn search_all_data(user: &User<'_>) -> SearchPage {
+    let mut all = SearchPage::default();
+    loop {
+        let after = all.next.take().map(|next| format!("&after={}", encode_query(next.as_str())));
+        let page = format!("{}&all_data=true{}", address("canary"), after.unwrap_or_default());
+        let page: SearchPage = user.get_json(&page).await;
+        all.items.extend(page.items);
+        all.truncated += page.truncated;
+        all.read += page.read;
+        all.next = page.next;
+        if all.next.is_none() {
+            return all;
+        }
+    }
+}
+
+#[tokio::test]
+async fn large_data_is_searched_on_request() {
+    let Some(fixture) = start_with_users(RULES).await else { return };
+    let client = fixture.client().await;
+    let filler = [b'x'; 100_000];
+    for path in ["/hidden/a", "/masked/a", "/open/a"] {
+        zookeeper::put(&client, path, &[&filler[..], b"canary"].concat()).await;
+    }
+    zookeeper::put(&client, "/open/b", &filler).await;
+    let [vic, ann] = User::sign_in_each(&fixture.console, ["vic", "ann"]).await;
+    eventually("everything is mirrored", TIMEOUT, async || {
+        let found: SearchPage = ann.get_json(&address("canary")).await;
+        if (found.truncated, found.items.len()) == (4, 0) { Ok(()) } else { Err(found) }
+    })
+    .await;
+    let found = search_all_data(&ann).await;
+    assert_eq!(paths(&found), ["/hidden/a", "/masked/a", "/open/a"]);
+    assert_eq!((found.truncated, found.read), (0, 4));
+    let found = search_all_data(&vic).await;
+    assert_eq!(paths(&found), ["/open/a"]);
+    assert_eq!((found.truncated, found.read), (0, 2));
+    assert_eq!(found.items[0].data.as_ref().unwrap().matched, "canary");
+}
+
+#[tokio::test]
+async fn search_is_limited() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let vic = User::sign_in(&fixture.console, "vic").await;
+    for (query, reason) in [
+        ("a size:many", "character 3"),
+        ("/(/", "unclosed group"),
+        (r"/\w{9999}/", "too large"),
+        ("path:app", "starts with '/'"),
+        (&"a".repeat(1_025), "1024 bytes"),
+    ] {
+        let problem = vic.get(&address(query)).await.problem();
+        assert_eq!(problem.code, RefusalCode::BadRequest, "{query}: {}", problem.detail);
+        assert!(problem.detail.contains(reason), "{query}: {}", problem.detail);
+    }
+
+    // Unicode word boundaries are slow on letters that are not ASCII.
+    let slow = address(r"/[é-ü]{40}\b[0-9a-z]/");
+    let client = fixture.client().await;
+    zookeeper::create_children(&client, "/slow", "n", 10_000, "é".repeat(300).as_bytes()).await;
+    eventually("everything is mirrored", TIMEOUT, async || {
+        let found: SearchPage = vic.get_json(&address("name:n009999")).await;
+        if found.items.len() == 1 { Ok(()) } else { Err(found) }
+    })
+    .await;
+    let page: SearchPage = vic.get_json(&slow).await;
+    assert!(page.next.is_some() && page.searched < page.total, "it ends after 250 ms: {page:?}");
+    let replies = join_all((0..6).map(|_| vic.get(&slow))).await;
+    let served = replies.iter().filter(|reply| reply.status == 200).count();
+    let is_busy =
+        |reply: &&harness::console::Reply| reply.status == 503 && reply.problem().code == RefusalCode::Busy;
+    assert_eq!(served + replies.iter().filter(is_busy).count(), 6);
+    assert!((1..6).contains(&served), "{served} of 6 parallel searches");
+    assert_eq!(vic.get(&slow).await.status, 200, "a finished search does not count");
+}

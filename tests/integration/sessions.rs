@@ -1,0 +1,409 @@
+//! Session details, compared with the clients' own sockets.
+
+use std::time::{Duration, Instant};
+
+use harness::console::{CLUSTER, encode_query};
+use harness::zookeeper::{
+    self, EPHEMERAL_SEQUENTIAL, Ensemble, Options, PrivateZooKeeper, create_sequential, options,
+};
+use harness::{Console, Peer, TIMEOUT, eventually};
+use serde_json::{Value, json};
+use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
+use zooscope_protocol::session::{SessionSource, SourceKind};
+
+/// Of sessions whose client disconnects.
+const SESSION_LIFETIME: Duration = Duration::from_secs(20);
+
+/// `admin` is the URL of the AdminServers, or `off`.
+async fn start_console(connect: &str, admin: &str) -> Console {
+    let config = format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = '{admin}'\n");
+    let console = Console::start_configured(&config).await;
+    console.wait_until_live(TIMEOUT).await;
+    console
+}
+
+fn admin_url(zookeeper: &PrivateZooKeeper) -> String {
+    format!("http://{{host}}:{}/commands", zookeeper.admin_port().unwrap())
+}
+
+/// The first reply of a new AdminServer may take longer than the console waits, which would then ignore it for a
+/// minute.
+async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
+    let connect = zookeeper.connect();
+    let (host, _) = connect.rsplit_once(':').expect("a host and a port");
+    let base = admin_url(zookeeper).replace("{host}", host);
+    for command in ["connections", "dump"] {
+        let address = format!("{base}/{command}");
+        eventually("the AdminServer answers promptly", Duration::from_secs(60), async || {
+            let asked = Instant::now();
+            let answer = reqwest::get(&address).await.map_err(|error| error.to_string())?.status();
+            let prompt = answer.is_success() && asked.elapsed() < Duration::from_secs(1);
+            if prompt { Ok(()) } else { Err(format!("{answer} after {:?}", asked.elapsed())) }
+        })
+        .await;
+    }
+}
+
+async fn get_sessions(console: &Console) -> Vec<ClientSessionBody> {
+    console.get_json(&format!("/clusters/{CLUSTER}/sessions")).await
+}
+
+async fn get_sources(console: &Console) -> Vec<SessionSource> {
+    console.get_json(&format!("/clusters/{CLUSTER}/sources")).await
+}
+
+/// `None` if it has ended.
+async fn get_session(console: &Console, session: &str) -> Option<ClientSessionDetail> {
+    let reply = console.get(&format!("/clusters/{CLUSTER}/sessions/at?session={session}")).await;
+    (reply.status == 200).then(|| reply.json())
+}
+
+/// The client's address and the server's.
+async fn socket_addresses(peer: &Peer, client: &str) -> (String, String) {
+    let reported = peer.command(json!({"do": "socket", "client": client})).await;
+    let address = |end: &Value| {
+        let (host, port) = (end[0].as_str().unwrap(), end[1].as_u64().unwrap());
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    };
+    (address(&reported["own"]), address(&reported["server"]))
+}
+
+async fn create_holder(peer: &Peer, client: &str, path: &str, life: Duration) -> String {
+    let answer = peer.command(json!({"do": "client", "client": client, "timeout": life.as_secs_f64()})).await;
+    peer.create(client, client, "Lock", path, json!({})).await;
+    peer.hold(client).await;
+    answer["session"].as_str().unwrap().to_owned()
+}
+
+async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooKeeper, by: SourceKind) {
+    let Some(peer) = Peer::kazoo(&zookeeper.connect()).await else { return };
+    let path = format!("/who-{}", zookeeper.port());
+    let id = create_holder(&peer, "worker", &path, Duration::from_secs(4)).await;
+    let (own, server) = socket_addresses(&peer, "worker").await;
+    // Client address, expiry and znodes come from different sources.
+    let reported = eventually("client, expiry and znode are known", TIMEOUT, async || {
+        let reported = get_session(console, &id).await;
+        let complete = |reported: &ClientSessionDetail| {
+            let ClientSessionBody { client_info: client, expires_in_ms, ephemerals, .. } = &reported.session;
+            let answered = reported.sources.iter().all(|source| source.problem.is_none());
+            client.client.is_some() && expires_in_ms.is_some() && *ephemerals == 1 && answered
+        };
+        match reported {
+            Some(reported) if complete(&reported) => Ok(reported),
+            reported => Err(reported),
+        }
+    })
+    .await;
+    let ClientSessionBody { client_info: client, expires_in_ms, .. } = &reported.session;
+    assert_eq!(client.client.as_deref(), Some(own.as_str()));
+    assert_eq!(client.server.as_deref(), Some(server.as_str()));
+    assert_eq!((client.timeout_ms, client.connected), (Some(4_000), Some(true)));
+    assert!(client.last_operation.is_some(), "{client:?}");
+    // The client pings every 1.3 s, and a tick takes 0.5 s.
+    let left = expires_in_ms.expect("a standalone server reports the expiry");
+    assert!(left <= 5_000, "{left}");
+    assert_eq!(reported.sources.len(), 1);
+    assert_eq!((reported.sources[0].by, &reported.sources[0].problem), (by, &None));
+    assert_eq!(reported.sources[0].server, zookeeper.connect());
+    assert_eq!(reported.ephemerals.len(), 1, "{reported:?}");
+    let listed = get_sessions(console).await;
+    assert!(listed.iter().any(|listed| listed.session.to_string() == id), "{listed:?}");
+    let lock = console.lock(&path).await.expect("the lock");
+    assert_eq!(lock.lock.holders[0].client.as_deref(), Some(own.as_str()));
+    assert!(lock.because.is_some_and(|because| because.len() > 20));
+}
+
+#[tokio::test]
+async fn four_letter_words_report_client_address() {
+    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    assert_words_match_socket(&zookeeper).await;
+}
+
+#[tokio::test]
+async fn netty_server_reports_client_address() {
+    let extra = vec!["serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned()];
+    assert_sources_match_socket(Options { extra, ..options() }).await;
+}
+
+#[tokio::test]
+async fn ipv6_server_reports_client_address() {
+    assert_sources_match_socket(Options { address: std::net::Ipv6Addr::LOCALHOST.into(), ..options() }).await;
+}
+
+/// First with the AdminServer, then without.
+async fn assert_sources_match_socket(options: Options) {
+    let Some(zookeeper) = zookeeper::start(Options { admin_server: true, ..options }).await else { return };
+    wait_for_admin_server(&zookeeper).await;
+    let by_admin = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
+    assert_client_matches_socket(&by_admin, &zookeeper, SourceKind::AdminServer).await;
+    drop(by_admin);
+    assert_words_match_socket(&zookeeper).await;
+}
+
+async fn assert_words_match_socket(zookeeper: &PrivateZooKeeper) {
+    let console = start_console(&zookeeper.connect(), "off").await;
+    assert_client_matches_socket(&console, zookeeper, SourceKind::FourLetterWords).await;
+}
+
+#[tokio::test]
+async fn lost_client_expires_when_predicted() {
+    let extra = vec!["maxSessionTimeout=30000".to_owned()];
+    let Some(zookeeper) = zookeeper::start(Options { admin_server: true, extra, ..options() }).await else {
+        return;
+    };
+    let (Some(paused), Some(killed)) =
+        (Peer::kazoo(&zookeeper.connect()).await, Peer::kazoo(&zookeeper.connect()).await)
+    else {
+        return;
+    };
+    wait_for_admin_server(&zookeeper).await;
+    let console = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
+    // The console has to measure the clock difference first.
+    eventually("the AdminServer is used", TIMEOUT, async || {
+        let reported = get_sources(&console).await;
+        let all = reported.iter().all(|source| source.by == SourceKind::AdminServer);
+        if all { Ok(()) } else { Err(reported) }
+    })
+    .await;
+    let stopped = create_holder(&paused, "stopped", "/lost/stopped", SESSION_LIFETIME).await;
+    let dead = create_holder(&killed, "dead", "/lost/dead", SESSION_LIFETIME).await;
+    // The timeout is only known while the client is connected.
+    for id in [&dead, &stopped] {
+        eventually("the session timeout is known", TIMEOUT, async || {
+            let reported = get_session(&console, id).await.map(|reported| reported.session.client_info);
+            reported.as_ref().and_then(|peer| peer.timeout_ms).ok_or(reported)
+        })
+        .await;
+    }
+    paused.pause();
+    drop(killed);
+    // The dead client's connection is closed, the suspended one's is open. Both sessions continue.
+    let (mut expires, mut left) = (None, u64::MAX);
+    let limit = Instant::now() + 3 * SESSION_LIFETIME;
+    let gone = loop {
+        assert!(Instant::now() < limit, "the session did not end; last: {expires:?}");
+        match get_session(&console, &dead).await {
+            Some(reported) if reported.session.ephemerals == 0 => break zooscope::clock::now(),
+            Some(reported) if reported.session.client_info.connected == Some(false) => {
+                assert_eq!(reported.session.client_info.client, None);
+                let now = reported.session.expires_in_ms.expect("the expiry is known");
+                // Each reply of the server corrects the prediction a little.
+                assert!(now <= left.saturating_add(2_000), "{left} ms, then {now} ms");
+                left = now;
+                expires = reported.session.client_info.expires;
+                if let Some(stopped) = get_session(&console, &stopped).await {
+                    let connected = stopped.session.client_info.connected;
+                    assert_ne!(connected, Some(false), "its connection is open: {stopped:?}");
+                }
+            }
+            Some(_) => {}
+            None => break zooscope::clock::now(),
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    };
+    let expires = expires.expect("the expiry was known before the session ended");
+    let difference = gone.0 - expires.0;
+    assert!((-2_000..=5_000).contains(&difference), "predicted {expires}, ended {gone}");
+    paused.resume();
+}
+
+#[tokio::test]
+async fn disabled_commands_are_explained() {
+    let extra = vec!["4lw.commands.whitelist=srvr".to_owned()];
+    let Some(zookeeper) = zookeeper::start(Options { extra, ..options() }).await else { return };
+    let Some(peer) = Peer::kazoo(&zookeeper.connect()).await else { return };
+    let console = start_console(&zookeeper.connect(), "off").await;
+    let id = create_holder(&peer, "worker", "/quiet", Duration::from_secs(4)).await;
+    let (reported, problem) = eventually("an explanation is shown", TIMEOUT, async || {
+        let reported = get_session(&console, &id).await.ok_or("no session")?;
+        let problem = reported.sources.first().and_then(|source| source.problem.clone());
+        let problem = problem.filter(|problem| problem.contains("cons")).ok_or("nothing")?;
+        Ok::<_, &str>((reported, problem))
+    })
+    .await;
+    assert_eq!(reported.session.client_info, zooscope_protocol::ClientInfo::default());
+    assert_eq!(reported.sources[0].by, SourceKind::Nothing);
+    for part in ["4lw.commands.whitelist=", "cons", "dump", "zoo.cfg", "admin.enableServer"] {
+        assert!(problem.contains(part), "{problem}");
+    }
+}
+
+#[tokio::test]
+async fn admin_server_of_another_server_is_ignored() {
+    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let Some(other) = zookeeper::start(Options { admin_server: true, ..options() }).await else {
+        return;
+    };
+    // Both servers have the same host, and therefore the same AdminServer URL.
+    wait_for_admin_server(&other).await;
+    let connect = format!("{},{}", zookeeper.connect(), other.connect());
+    let console = start_console(&connect, &admin_url(&other)).await;
+    let reported = eventually("both servers have replied", TIMEOUT, async || {
+        let reported = get_sources(&console).await;
+        if reported.iter().all(|source| source.by != SourceKind::Nothing) && !reported.is_empty() {
+            Ok(reported)
+        } else {
+            Err(reported)
+        }
+    })
+    .await;
+    let kinds: Vec<_> = reported.iter().map(|source| source.by).collect();
+    assert_eq!(kinds, [SourceKind::FourLetterWords, SourceKind::AdminServer]);
+}
+
+#[tokio::test]
+async fn servers_are_queried_only_on_demand() {
+    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let console = start_console(&zookeeper.connect(), "off").await;
+    let asked = async || {
+        let text = console.send(reqwest::Client::new().get(console.url("/metrics"))).await.text;
+        let line = text.lines().find_map(|line| line.strip_prefix("zooscope_roster_requests_total "));
+        line.and_then(|count| count.parse::<u64>().ok()).unwrap_or_else(|| panic!("{text}"))
+    };
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(asked().await, 0);
+    let start = Instant::now();
+    for _ in 0..20 {
+        assert_eq!(get_sources(&console).await.len(), 1);
+    }
+    // `cons` and `dump`, at most every five seconds.
+    let (count, rounds) = (asked().await, 1 + start.elapsed().as_secs() / 5);
+    assert!((2..=2 * rounds).contains(&count), "{count} requests in {:?}", start.elapsed());
+}
+
+#[tokio::test]
+async fn waiter_without_watch_is_reported() {
+    let Some(zookeeper) = zookeeper::start(Options { admin_server: true, ..options() }).await else { return };
+    let Some(peer) = Peer::kazoo(&zookeeper.connect()).await else { return };
+    wait_for_admin_server(&zookeeper).await;
+    for admin in [admin_url(&zookeeper), "off".to_owned()] {
+        let console = start_console(&zookeeper.connect(), &admin).await;
+        let path = if admin == "off" { "/sleep-words" } else { "/sleep-admin" };
+        let name = path.trim_start_matches('/');
+        let client = zookeeper::client(&zookeeper.connect()).await;
+        create_holder(&peer, name, path, Duration::from_secs(4)).await;
+        // A contender of kazoo that doesn't watch the one before it.
+        let prefix = format!("{path}/{}__lock__", "0123456789abcdef0123456789abcdef");
+        let asleep = create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"sleeper").await;
+        // And one that does.
+        let waiter = format!("{name}-waiter");
+        peer.create_client(&waiter, "Lock", path, json!({})).await;
+        peer.start_acquiring(&waiter).await;
+        let found =
+            eventually("the contender without a watch is reported", Duration::from_secs(30), async || {
+                let lock = console.lock(path).await;
+                let findings = lock.map(|lock| lock.lock.findings).unwrap_or_default();
+                let found = findings.iter().find(|finding| finding.code == "never_wakes").cloned();
+                found.ok_or(findings)
+            })
+            .await;
+        assert_eq!(found.members.len(), 1, "{found:?}");
+        assert_eq!(found.members[0].as_str(), asleep, "{found:?}");
+    }
+}
+
+#[tokio::test]
+async fn sessions_of_all_servers_are_merged() {
+    let Some(ensemble) = Ensemble::start(Options { admin_server: true, ..Ensemble::options() }).await else {
+        return;
+    };
+    for server in &ensemble.servers {
+        wait_for_admin_server(server).await;
+    }
+    let admin = admin_url(&ensemble.servers[0]);
+    for (admin, by) in [(admin.as_str(), SourceKind::AdminServer), ("off", SourceKind::FourLetterWords)] {
+        let console = start_console(&ensemble.connect(), admin).await;
+        let mut holders = Vec::new();
+        for (index, server) in ensemble.servers.iter().enumerate() {
+            let Some(peer) = Peer::kazoo(&server.connect()).await else { return };
+            let path = format!("/ensemble/{by:?}-{index}");
+            let id = create_holder(&peer, "worker", &path, SESSION_LIFETIME).await;
+            let (own, at) = socket_addresses(&peer, "worker").await;
+            assert_eq!(at, server.connect());
+            holders.push((id, own, at, peer));
+        }
+        for (id, own, at, _) in &holders {
+            // The replies of the servers may be from different moments.
+            let reported = eventually("client and expiry are known", TIMEOUT, async || {
+                let reported = get_session(&console, id).await;
+                let complete = |reported: &ClientSessionDetail| {
+                    reported.session.client_info.client.is_some() && reported.session.expires_in_ms.is_some()
+                };
+                reported.filter(complete).ok_or(())
+            })
+            .await;
+            let peer = &reported.session.client_info;
+            assert_eq!((peer.client.as_ref(), peer.server.as_ref()), (Some(own), Some(at)));
+            assert_eq!((peer.connected, peer.timeout_ms), (Some(true), Some(10_000)));
+            let left = reported.session.expires_in_ms.unwrap_or_default();
+            assert!((1_000..=11_500).contains(&left), "{left}");
+            assert!(reported.sources.iter().all(|source| source.by == by), "{:?}", reported.sources);
+        }
+        if by == SourceKind::FourLetterWords {
+            assert_hanging_server_is_skipped(&console, &ensemble, &holders).await;
+        }
+    }
+}
+
+/// Suspends a follower that the console doesn't use.
+async fn assert_hanging_server_is_skipped(
+    console: &Console,
+    ensemble: &Ensemble,
+    holders: &[(String, String, String, Peer)],
+) {
+    let own = console.cluster_info().await.info.session.expect("a session").to_string();
+    let at = eventually("the console's server is known", TIMEOUT, async || {
+        get_session(console, &own).await.and_then(|reported| reported.session.client_info.server).ok_or(())
+    })
+    .await;
+    let mut paused = None;
+    for server in &ensemble.servers {
+        let leads = server.four_letter_word("srvr").await.unwrap().contains("Mode: leader");
+        if !leads && server.connect() != at {
+            paused = Some(server);
+        }
+    }
+    let paused = paused.expect("one of two followers is not used by the console");
+    paused.pause().unwrap();
+    let reported = eventually("only the suspended server is missing", TIMEOUT, async || {
+        let asked = Instant::now();
+        let reported = get_sources(console).await;
+        assert!(asked.elapsed() < Duration::from_secs(3), "{:?}", asked.elapsed());
+        let silent = |source: &&SessionSource| source.by == SourceKind::Nothing;
+        let silent: Vec<_> = reported.iter().filter(silent).map(|source| source.server.clone()).collect();
+        if silent == [paused.connect()] { Ok(reported) } else { Err(reported) }
+    })
+    .await;
+    assert!(reported.iter().any(|source| source.problem.is_some()), "{reported:?}");
+    for reported in get_sessions(console).await {
+        let own = holders.iter().find(|(id, ..)| *id == reported.session.to_string());
+        let Some((_, client, server, _)) = own else { continue };
+        assert_ne!(reported.client_info.connected, Some(false), "its connection is unknown: {reported:?}");
+        if *server != paused.connect() {
+            assert_eq!(reported.client_info.client.as_ref(), Some(client));
+        }
+    }
+    paused.resume().unwrap();
+}
+
+#[tokio::test]
+async fn invalid_session_queries_are_refused() {
+    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let console = start_console(&zookeeper.connect(), "off").await;
+    for (path, status) in [
+        ("sessions?limit=0", 400),
+        ("sessions?x=1", 400),
+        ("sessions/at?session=7", 400),
+        ("sessions/at?session=0x00000000000000ff", 404),
+        ("findings?limit=100000", 400),
+    ] {
+        let reply = console.get(&format!("/clusters/{CLUSTER}/{path}")).await;
+        assert_eq!(reply.problem().status, status, "{path}");
+    }
+    for path in ["sessions", "waits", "findings", "findings?code=herd"] {
+        let reply = console.get(&format!("/clusters/{CLUSTER}/{path}")).await;
+        assert_eq!(reply.status, 200, "{path}: {}", reply.text);
+    }
+    let reply = console.get(&format!("/clusters/{CLUSTER}/sessions?q={}", encode_query("no such"))).await;
+    assert_eq!(reply.json::<Vec<ClientSessionBody>>(), Vec::new());
+}

@@ -1,0 +1,592 @@
+//! Hidden znodes, masked data and the actions on them never reach a user, over HTTP or on the stream.
+
+use std::time::{Duration, Instant};
+
+use harness::console::CLUSTER;
+use harness::zookeeper::{EPHEMERAL_SEQUENTIAL, create_sequential};
+use harness::{TIMEOUT, User, confirmation, eventually, zookeeper};
+use serde_json::{Value, json};
+use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
+use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::api::{ApprovalBody, ApprovalRequired, AuditAction, LockBody};
+use zooscope_protocol::bulk::BulkProgress;
+use zooscope_protocol::codec::Codec;
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::{Action, ChildRange, Content, Plan, RefusalCode, Target, View, ZnodePath};
+
+use crate::auth::start_with_users;
+use crate::lock_fixture::release_action;
+use crate::queue_fixture::{create_items, dead_letter_action};
+
+/// The low threshold creates findings at all locks.
+const RULES: &str = "[thresholds]\nheld_s = [1, 2, 3]\n\
+                     [[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n\
+                     [[mask]]\npath = '/masked/**'\nunless = 'operator'\n";
+
+/// Searches for hidden paths and masked data, also in base64.
+fn find_leak(text: &str) -> Option<&'static str> {
+    ["hidden", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"].into_iter().find(|word| text.contains(word))
+}
+
+#[tokio::test]
+async fn hidden_and_masked_znodes_are_never_revealed() {
+    let Some(fixture) = start_with_users(RULES).await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    for (name, path) in [("canary-1", "/hidden/lock"), ("canary-2", "/masked/lock"), ("plain", "/open/lock")]
+    {
+        kazoo.create_client(name, "Lock", path, json!({"identifier": name})).await;
+        kazoo.hold(name).await;
+        let waiter = format!("{name}-waiter");
+        kazoo.create_client(&waiter, "Lock", path, json!({"identifier": waiter})).await;
+        kazoo.start_acquiring(&waiter).await;
+    }
+    for (name, path) in
+        [("canary-1", "/hidden/queue"), ("canary-2", "/masked/queue"), ("plain", "/open/queue")]
+    {
+        let queue = format!("{name}-queue");
+        kazoo.create(name, &queue, "Queue", path, json!({})).await;
+        kazoo.put(&queue, name).await;
+    }
+    zookeeper::put(&client, "/masked/data", b"canary data").await;
+    let [vic, bob] = User::sign_in_each(console, ["vic", "bob"]).await;
+    eventually("everything is mirrored", TIMEOUT, async || {
+        let locks: Value = bob.get_json("/clusters/test/locks").await;
+        let queues: Value = bob.get_json("/clusters/test/queues").await;
+        let findings = bob.get("/clusters/test/findings").await.text;
+        let found = ["/hidden/lock", "/masked/lock"].iter().all(|path| findings.contains(path));
+        let blocked = locks["items"].as_array().unwrap().iter().all(|lock| lock["blocked"] == 1);
+        if locks["total"] == 3 && queues["total"] == 3 && found && blocked {
+            Ok(())
+        } else {
+            Err((locks, queues, findings))
+        }
+    })
+    .await;
+
+    let addresses = [
+        "/clusters",
+        "/clusters/test/locks",
+        "/clusters/test/locks?q=canary",
+        "/clusters/test/locks/at?path=/masked/lock",
+        "/clusters/test/queues",
+        "/clusters/test/queues/at?path=/masked/queue",
+        "/clusters/test/queues/items?path=/masked/queue",
+        "/clusters/test/deadlocks",
+        "/clusters/test/sessions",
+        "/clusters/test/sources",
+        "/clusters/test/waits",
+        "/clusters/test/findings",
+        "/clusters/test/incidents",
+        "/clusters/test/history/contention",
+        "/clusters/test/node?path=/masked/data",
+        "/clusters/test/children?path=/",
+        "/clusters/test/children?path=/masked&values=true",
+        "/clusters/test/search?q=canary",
+        "/clusters/test/search?q=/./",
+        "/clusters/test/events",
+        "/approvals",
+        "/audit",
+        "/recipes",
+    ];
+    let mut leaks_to_admin = 0;
+    for address in addresses {
+        let reply = vic.get(address).await;
+        assert_eq!(reply.status, 200, "{address}: {}", reply.text);
+        assert_eq!(find_leak(&reply.text), None, "{address}: {}", reply.text);
+        leaks_to_admin += usize::from(find_leak(&bob.get(address).await.text).is_some());
+    }
+    assert!(leaks_to_admin >= 8, "administrators see it: {leaks_to_admin}");
+    // The session is visible, but not its hidden znodes.
+    let session = kazoo.report().await.get("canary-1").unwrap().session.clone();
+    let address = format!("/clusters/test/sessions/at?session={session}");
+    let reported = vic.get(&address).await;
+    assert_eq!((reported.status, find_leak(&reported.text)), (200, None), "{}", reported.text);
+    assert!(find_leak(&bob.get(&address).await.text).is_some());
+    for address in [
+        "/clusters/test/node?path=/hidden",
+        "/clusters/test/node?path=/hidden/lock",
+        "/clusters/test/node/data?path=/hidden/lock",
+        "/clusters/test/node/values?path=/hidden/lock",
+        "/clusters/test/children?path=/hidden",
+        "/clusters/test/locks/at?path=/hidden/lock",
+        "/clusters/test/queues/at?path=/hidden/queue",
+        "/clusters/test/queues/items?path=/hidden/queue",
+    ] {
+        // The replies are the same as for a path that doesn't exist.
+        let (hidden, nowhere) =
+            (vic.get(address).await, vic.get(&address.replace("hidden", "nowhere")).await);
+        assert_eq!(hidden.status, 404, "{address}");
+        assert_eq!(hidden.text.replace("hidden", "nowhere"), nowhere.text, "{address}");
+    }
+    let count = async |user: &User<'_>, address: &str| user.get_json::<Value>(address).await["total"].clone();
+    assert_eq!(count(&vic, "/clusters/test/locks").await, 2);
+    assert_eq!(count(&vic, "/clusters/test/queues").await, 2);
+    // Masked data cannot be searched.
+    let search = "/clusters/test/locks?q=canary";
+    assert_eq!((count(&bob, search).await, count(&vic, search).await), (json!(2), json!(0)));
+    let children = "/clusters/test/children?path=/";
+    let (all, seen) =
+        (count(&bob, children).await.as_u64().unwrap(), count(&vic, children).await.as_u64().unwrap());
+    assert_eq!(all, seen + 1);
+    let masked: Value = vic.get_json("/clusters/test/node?path=/masked/data").await;
+    assert_eq!(
+        (&masked["readable"], &masked["data"]),
+        (&json!(false), &json!("")),
+        "it is marked as unreadable"
+    );
+    for address in ["node/data", "node/values"] {
+        let reply = vic.get(&format!("/clusters/test/{address}?path=/masked/data")).await;
+        assert_eq!(reply.problem().code, RefusalCode::Forbidden, "{address}");
+    }
+
+    let path = |path: &str| ZnodePath::parse(path).unwrap();
+    let views = [
+        View::Overview,
+        View::Locks { query: String::new(), sort: LockSort::Path, limit: 100 },
+        View::Lock { path: path("/masked/lock") },
+        View::Lock { path: path("/hidden/lock") },
+        View::Queues { query: String::new(), sort: QueueSort::Path, limit: 100 },
+        View::Queue { path: path("/masked/queue"), start: 0, limit: 100 },
+        View::Queue { path: path("/hidden/queue"), start: 0, limit: 100 },
+        View::Children(ChildRange::first(path("/"), 100)),
+        View::Children(ChildRange { values: true, ..ChildRange::first(path("/masked"), 100) }),
+        View::Children(ChildRange::first(path("/hidden"), 100)),
+        View::Sessions { query: String::new(), limit: 100 },
+        View::Waits,
+        View::Findings { code: None, limit: 100 },
+        View::Node { path: path("/masked/data") },
+        View::Node { path: path("/hidden/lock") },
+        View::Journal { path: None, limit: 1_000 },
+    ];
+    let (mut poor, mut rich) = (vic.stream(Codec::Json).await, bob.stream(Codec::Json).await);
+    let mut leaks_to_admin = 0;
+    for view in views {
+        let (own, theirs) = (poor.subscribe(view.clone()).await, rich.subscribe(view.clone()).await);
+        poor.wait_for(own, TIMEOUT, "the viewer gets the view", |_| true).await;
+        rich.wait_for(theirs, TIMEOUT, "the administrator gets the view", |_| true).await;
+        let text = |stream: &harness::stream::StreamClient, id| {
+            serde_json::to_string(stream.content(id).unwrap()).unwrap()
+        };
+        let shown = text(&poor, own);
+        assert_eq!(find_leak(&shown), None, "{view:?}: {shown}");
+        leaks_to_admin += usize::from(find_leak(&text(&rich, theirs)).is_some());
+    }
+    assert!(leaks_to_admin >= 8, "administrators see it: {leaks_to_admin}");
+    // The order of sessions does not reveal hidden waits either.
+    let waiter = kazoo.report().await.get("canary-1-waiter").unwrap().session.clone();
+    let own = poor.subscribe(View::Sessions { query: String::new(), limit: 100 }).await;
+    poor.wait_for(own, TIMEOUT, "the sessions arrive", |_| true).await;
+    let Some(Content::Sessions(list)) = poor.content(own) else { panic!("{:?}", poor.content(own)) };
+    let hidden =
+        list.rows.iter().find(|row| row.session.to_string() == waiter).expect("the session is listed");
+    assert_eq!(hidden.waits, []);
+    assert!(list.rows.is_sorted_by(|a, b| a.order(b).is_le()), "{:?}", list.rows);
+    // The same is true for the stream.
+    let at = |path: ZnodePath| {
+        [
+            View::Lock { path: path.clone() },
+            View::Queue { path: path.clone(), start: 0, limit: 100 },
+            View::Children(ChildRange::first(path.clone(), 100)),
+            View::Node { path },
+        ]
+    };
+    for known in ["/hidden", "/hidden/lock", "/hidden/queue"] {
+        for (view, other) in at(path(known)).into_iter().zip(at(path("/nowhere"))) {
+            let (hidden, nowhere) = (poor.subscribe(view.clone()).await, poor.subscribe(other).await);
+            poor.wait_for(hidden, TIMEOUT, "the view arrives", |_| true).await;
+            poor.wait_for(nowhere, TIMEOUT, "the view of a missing path arrives", |_| true).await;
+            assert_eq!(poor.content(hidden), poor.content(nowhere), "{view:?}");
+        }
+    }
+    let query = "canary".to_owned();
+    let search = View::Locks { query, sort: LockSort::Path, limit: 100 };
+    let id = poor.subscribe(search).await;
+    poor.wait_for(
+        id,
+        TIMEOUT,
+        "there are no results",
+        |content| matches!(content, Content::Locks(list) if list.total == 0 && list.rows.is_empty()),
+    )
+    .await;
+
+    zookeeper::put(&client, "/hidden/later", b"canary").await;
+    zookeeper::put(&client, "/open/later", b"plain").await;
+    let id = poor.subscribe(View::Children(ChildRange::first(path("/open"), 100))).await;
+    poor.wait_for(id, TIMEOUT, "the visible znode is shown", |content| {
+        serde_json::to_string(content).unwrap().contains("later")
+    })
+    .await;
+    let events = vic.get("/clusters/test/events").await;
+    assert!(events.text.contains("/open/later") && find_leak(&events.text).is_none(), "{}", events.text);
+    tokio::time::sleep(Duration::from_millis(300)).await;
+
+    let target = json!({"type": "release", "path": "/hidden/lock/x", "czxid": "1", "version": 0});
+    let ann = User::sign_in(console, "ann").await;
+    assert_ne!(ann.post("/clusters/test/plans", &target).await.status, 403, "operators see the lock");
+    assert_eq!(vic.post("/clusters/test/plans", &target).await.problem().code, RefusalCode::Forbidden);
+}
+
+#[tokio::test]
+async fn plan_hides_masked_data() {
+    let rules = "[[mask]]\npath = '/masked/**'\nunless = 'admin'\n";
+    let Some(fixture) = start_with_users(rules).await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    for name in ["canary-1", "canary-2"] {
+        kazoo.create_client(name, "Lock", "/masked/lock", json!({"identifier": name})).await;
+    }
+    kazoo.hold("canary-1").await;
+    kazoo.start_acquiring("canary-2").await;
+    let [ann, bob] = User::sign_in_each(&fixture.console, ["ann", "bob"]).await;
+    let lock: LockBody = eventually("holder and waiter are shown", TIMEOUT, async || {
+        let reply = bob.get("/clusters/test/locks/at?path=/masked/lock").await;
+        let lock = (reply.status == 200).then(|| reply.json::<LockBody>());
+        lock.filter(|lock| lock.lock.held_by == 1 && lock.lock.blocked == 1).ok_or(reply.text)
+    })
+    .await;
+    let release = release_action(&lock.lock.holders[0]);
+    let text = async |user: &User<'_>| {
+        let reply = user.post("/clusters/test/plans", &release).await;
+        assert_eq!(reply.status, 200, "{}", reply.text);
+        reply.text
+    };
+    let (hers, his) = (text(&ann).await, text(&bob).await);
+    assert!(find_leak(&his).is_some(), "administrators see the data: {his}");
+    assert_eq!(find_leak(&hers), None, "{hers}");
+    // The plan is the same, and she may execute it.
+    let digest = |text: &str| serde_json::from_str::<Value>(text).unwrap()["digest"].clone();
+    assert_eq!(digest(&hers), digest(&his));
+    let plan: Plan = serde_json::from_str(&hers).unwrap();
+    let reply = ann.execute_plan(&plan, "masked").await;
+    assert_eq!(reply.status, 200, "{}", reply.text);
+    assert_eq!(find_leak(&ann.get("/audit").await.text), None, "her audit entries are redacted too");
+}
+
+#[tokio::test]
+async fn refusals_do_not_name_hidden_znodes() {
+    let rules = "[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }\n\
+                 [[policy]]\npath = '/open/lock/*canary*'\ndeny = { operator = ['view'] }\n";
+    let Some(fixture) = start_with_users(rules).await else { return };
+    let client = fixture.client().await;
+    // Two locks of Curator, held by the same session.
+    for lock in ["/hidden/lock", "/open/lock"] {
+        zookeeper::put(&client, lock, b"").await;
+        let prefix = format!("{lock}/_c_129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5-lock-");
+        create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await;
+    }
+    let [ann, bob] = User::sign_in_each(&fixture.console, ["ann", "bob"]).await;
+    let holder = eventually("the holder is shown", TIMEOUT, async || {
+        let reply = bob.get("/clusters/test/locks/at?path=/open/lock").await;
+        let lock = (reply.status == 200).then(|| reply.json::<LockBody>().lock);
+        lock.and_then(|lock| lock.holders.into_iter().next()).ok_or(reply.text)
+    })
+    .await;
+    let release = release_action(&holder);
+    let plan = ann.plan(&release).await.unwrap().plan;
+    // Curator takes this child for the holder, so nothing is released while it exists.
+    for lock in ["/hidden/lock", "/open/lock"] {
+        zookeeper::put(&client, &format!("{lock}/-canary"), b"").await;
+    }
+    let refused = eventually("the new children are mirrored", TIMEOUT, async || {
+        bob.plan(&release).await.map_or_else(Ok, |body| Err(body.plan.digest))
+    })
+    .await;
+    assert!(refused.detail.contains("-canary"), "administrators see the name: {refused:?}");
+    let executed = ann.execute_plan(&plan, "refused").await;
+    assert_eq!(
+        (executed.problem().code, find_leak(&executed.text)),
+        (refused.code, None),
+        "{}",
+        executed.text
+    );
+    // This refusal quotes the path of the first lock.
+    let evict = Action::Evict(SessionTarget { session: holder.session.unwrap() });
+    assert!(bob.plan(&evict).await.unwrap_err().detail.contains("/hidden/lock"));
+    let refused = ann.plan(&evict).await.unwrap_err();
+    assert_eq!(find_leak(&refused.detail), None, "{refused:?}");
+}
+
+#[tokio::test]
+async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
+    let rules = "[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }\n\
+                 [[policy]]\npath = '/open/queue/*1'\ndeny = { operator = ['view'] }\n\
+                 [[mask]]\npath = '/masked/**'\nunless = 'admin'\n\
+                 [[recipe]]\nname = 'teams'\npath = '/hidden/*'\nkind = 'group'\nmembers = '.*'\n";
+    let Some(fixture) = start_with_users(rules).await else { return };
+    let client = fixture.client().await;
+    for (path, data) in
+        [("/hidden/team/member", "canary"), ("/masked/team/member", "canary"), ("/open/team/member", "plain")]
+    {
+        zookeeper::put(&client, path, data.as_bytes()).await;
+    }
+    create_items(&client, "/open/queue", "item", 4).await;
+    let [vic, ann, bob] = User::sign_in_each(&fixture.console, ["vic", "ann", "bob"]).await;
+    let recipe = json!({
+        "name": "team", "path": "/*/team", "kind": "group", "members": ".*", "persistent": true,
+    });
+    let attempt = async |user: &User<'_>| {
+        let reply = user.post("/clusters/test/recipes/try", &recipe).await;
+        assert_eq!(reply.status, 200, "{}", reply.text);
+        reply
+    };
+    eventually("everything is mirrored", TIMEOUT, async || {
+        let trial = attempt(&bob).await;
+        let queue = bob.get("/clusters/test/queues/at?path=/open/queue").await;
+        let is_complete = trial.json::<Value>()["recognised"] == 3 && queue.text.contains("\"depth\":4");
+        if is_complete && trial.text.contains("canary") { Ok(()) } else { Err((trial.text, queue.text)) }
+    })
+    .await;
+    let trial = attempt(&ann).await;
+    assert_eq!(find_leak(&trial.text), None, "{}", trial.text);
+    assert_eq!(trial.json::<Value>()["paths"], 2, "{}", trial.text);
+
+    assert!(bob.get("/recipes").await.text.contains("/hidden/*"));
+    let recipes = ann.get("/recipes").await.text;
+    assert!(!recipes.contains("/hidden/*"), "{recipes}");
+
+    let may = async |user: &User<'_>, path: &str| {
+        user.get(&format!("/clusters/test/may?path={path}/team")).await.text.replace(path, "")
+    };
+    assert_eq!(may(&vic, "/hidden").await, may(&vic, "/nowhere").await);
+    let permissions = may(&ann, "/hidden").await;
+    assert!(!permissions.contains("the rule for"), "{permissions}");
+
+    let mut after = String::new();
+    for expected in ["entry-100-0000000000", "entry-100-0000000002", "entry-100-0000000003"] {
+        let address = format!("/clusters/test/queues/items?path=/open/queue&limit=1{after}");
+        let page: Value = ann.get_json(&address).await;
+        assert_eq!(page["items"][0]["name"], expected, "{page}");
+        after = format!("&after={}", page["next"].as_str().unwrap_or_default());
+        assert!(!after.ends_with('1'), "{page}");
+    }
+}
+
+#[tokio::test]
+async fn dead_letters_are_protected_like_their_queue() {
+    let rules = "[[policy]]\npath = '/jobs/hidden/**'\ndeny = { viewer = ['view'] }\n\
+                 [[mask]]\npath = '/jobs/masked/**'\nunless = 'operator'\n\
+                 [[mask]]\npath = '/jobs/elsewhere/**'\nunless = 'operator'\n\
+                 [[dead_letter]]\nqueue = '/jobs/elsewhere'\nto = '/letters'\n";
+    let Some(fixture) = start_with_users(rules).await else { return };
+    let client = fixture.client().await;
+    let [vic, ann] = User::sign_in_each(&fixture.console, ["vic", "ann"]).await;
+    let mut letters = Vec::new();
+    for queue in ["/jobs/masked", "/jobs/hidden"] {
+        create_items(&client, queue, "canary", 2).await;
+        ann.execute_action(&dead_letter_action(&ann.wait_for_items(queue, 2).await[0])).await;
+        letters.extend(ann.wait_for_items(&format!("{queue}-dead-letter"), 1).await);
+    }
+    let [masked, hidden] = letters.as_slice() else { panic!("{letters:?}") };
+    assert!(String::from_utf8_lossy(&masked.preview.0).contains("canary"), "operators see the data");
+    for address in [
+        "/clusters/test/queues",
+        "/clusters/test/queues/items?path=/jobs/masked-dead-letter",
+        "/clusters/test/children?path=/jobs",
+        "/clusters/test/findings",
+        "/clusters/test/events",
+        &format!("/clusters/test/node?path={}", masked.path),
+        &format!("/clusters/test/node?path={}/origin", masked.path),
+    ] {
+        let reply = vic.get(address).await;
+        assert_eq!((reply.status, find_leak(&reply.text)), (200, None), "{address}: {}", reply.text);
+    }
+    assert_eq!(vic.get(&format!("/clusters/test/node?path={}", hidden.path)).await.status, 404);
+
+    // The target directory has no rule that protects the data.
+    create_items(&client, "/jobs/elsewhere", "canary", 1).await;
+    let items = ann.wait_for_items("/jobs/elsewhere", 1).await;
+    let refused = ann.plan(&dead_letter_action(&items[0])).await.unwrap_err();
+    assert_eq!(refused.code, RefusalCode::NotAllowed, "{refused:?}");
+    assert!(refused.detail.contains("/letters"), "{refused:?}");
+}
+
+const HIDDEN_ACTIONS: &str = "[[dead_letter]]\nqueue = '/later/queue'\nto = '/aside'\n\
+                     [[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }\n\
+                     [[policy]]\npath = '/hidden/**'\nactions = ['delete']\nrequire = { approvals = 1 }\n\
+                     [[policy]]\npath = '/part/queue/*2'\ndeny = { operator = ['view'] }\n\
+                     [[policy]]\npath = '/open/**'\nallow = { operator = ['delete', 'dead_letter'] }\n";
+
+/// Returns the digest of the bulk action.
+async fn requeue_all(user: &User<'_>, queue: &str) -> String {
+    let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
+    let plan = user.plan_bulk(&request).await.unwrap();
+    let address = format!("/clusters/{CLUSTER}/bulk/{}", plan.digest);
+    let request = confirmation(&plan.confirm.expected, "requeue");
+    let begun = user.post(&format!("{address}/execute"), &request).await;
+    assert_eq!(begun.status, 200, "{}", begun.text);
+    eventually("the bulk has ended", TIMEOUT, async || {
+        let progress: Value = user.get_json(&address).await;
+        if progress["state"] == "done" { Ok(()) } else { Err(progress) }
+    })
+    .await;
+    plan.digest
+}
+
+#[tokio::test]
+async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
+    let Some(fixture) = start_with_users(HIDDEN_ACTIONS).await else { return };
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    for queue in ["/hidden/queue", "/part/queue", "/hidden/other", "/later/queue"] {
+        create_items(&client, queue, "item", 3).await;
+    }
+    let [ann, bob, eve] = User::sign_in_each(console, ["ann", "bob", "eve"]).await;
+    let other = bob.wait_for_items("/hidden/other", 3).await;
+    bob.wait_for_items("/hidden/queue", 3).await;
+    bob.wait_for_items("/part/queue", 3).await;
+
+    let (hidden, part) = (requeue_all(&bob, "/hidden/queue").await, requeue_all(&bob, "/part/queue").await);
+    let bulks = async |user: &User<'_>| {
+        let bulks: Vec<BulkProgress> = user.get_json(&format!("/clusters/{CLUSTER}/bulk")).await;
+        bulks.into_iter().map(|bulk| bulk.subject.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(bulks(&ann).await, ["/part/queue"]);
+    assert_eq!(bulks(&bob).await.len(), 2);
+    let address = format!("/clusters/{CLUSTER}/bulk/{hidden}");
+    assert_eq!(ann.get(&address).await.problem().code, RefusalCode::UnknownPlan);
+    let stop = ann.post(&format!("{address}/stop"), &json!({})).await;
+    assert_eq!(stop.problem().code, RefusalCode::UnknownPlan);
+    let address = format!("/clusters/{CLUSTER}/bulk/{part}");
+    let results = async |user: &User<'_>| user.get_json::<Value>(&address).await["results"].clone();
+    assert_eq!(results(&bob).await.as_array().unwrap().len(), 3);
+    let reported = results(&ann).await;
+    assert!(
+        reported.as_array().unwrap().len() == 2 && !reported.to_string().contains("0000000002"),
+        "{reported}"
+    );
+
+    let plan = bob.plan(&Action::Delete(Target::from(&other[0]))).await.unwrap().plan;
+    let reply = bob.execute_plan(&plan, "ask").await;
+    let id = reply.json::<ApprovalRequired>().approval.id;
+    assert_eq!(bob.get_json::<Vec<ApprovalBody>>("/approvals").await.len(), 1);
+    assert_eq!(eve.get_json::<Vec<ApprovalBody>>("/approvals").await, []);
+    let decide = json!({"digest": plan.digest, "reason": "seen"});
+    for verb in ["approve", "reject"] {
+        let reply = eve.post(&format!("/approvals/{id}/{verb}"), &decide).await;
+        assert_eq!(reply.problem().code, RefusalCode::NoApproval, "{verb}: {}", reply.text);
+    }
+
+    // A dead letter does not reveal its hidden queue.
+    let later = bob.wait_for_items("/later/queue", 3).await;
+    bob.execute_action(&dead_letter_action(&later[1])).await;
+    console.add_rules("[[policy]]\npath = '/later/**'\ndeny = { operator = ['view'] }\n").await;
+    let letter = bob.wait_for_items("/aside", 1).await.remove(0).dead_letter_origin.unwrap();
+    assert_eq!(letter.queue.as_str(), "/later/queue", "administrators see the origin");
+    let reported = ann.wait_for_items("/aside", 1).await;
+    assert_eq!(reported[0].dead_letter_origin, None, "{reported:?}");
+}
+
+#[tokio::test]
+async fn own_actions_are_redacted_by_later_rules() {
+    let Some(fixture) = start_with_users(HIDDEN_ACTIONS).await else { return };
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    for queue in ["/open/queue", "/open/masked"] {
+        create_items(&client, queue, "canary", 2).await;
+    }
+    let ann = User::sign_in(console, "ann").await;
+    let mut ids = Vec::new();
+    for queue in ["/open/queue", "/open/masked"] {
+        let item = ann.wait_for_items(queue, 2).await.remove(0);
+        ids.push(ann.execute_action(&Action::Delete(Target::from(&item))).await.audit_id);
+    }
+    let read = async |id: &str| ann.get_json::<AuditAction>(&format!("/audit/{id}")).await;
+    for id in &ids {
+        let snapshot = &read(id).await.snapshots[0];
+        assert!(snapshot.data.0.starts_with(b"canary") && !snapshot.masked, "{snapshot:?}");
+    }
+    let rules = "[[policy]]\npath = '/open/queue/**'\ndeny = { operator = ['view'] }\n\
+                 [[mask]]\npath = '/open/masked/**'\nunless = 'admin'\n";
+    console.add_rules(rules).await;
+    let (hidden, masked) = (read(&ids[0]).await, read(&ids[1]).await);
+    assert_eq!(hidden.snapshots, [], "the znode is hidden now");
+    assert!(masked.snapshots[0].masked && masked.snapshots[0].data.0.is_empty(), "{masked:?}");
+    let lines = ann.get_json::<Value>("/audit?limit=100").await["items"].clone();
+    for line in hidden.lines.iter().chain(&masked.lines) {
+        assert_eq!(line.plan, None, "plans contain the names of contenders");
+    }
+    assert!(lines.as_array().unwrap().iter().all(|line| line["plan"].is_null()), "{lines}");
+}
+
+#[tokio::test]
+async fn only_admins_see_password_hashes_in_acls() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let client = fixture.client().await;
+    // The hash allows an offline search for the password.
+    let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
+    let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, app)];
+    client.create("/acl", b"x", &CreateMode::Persistent.with_acls(Acls::new(&acls))).await.unwrap();
+    let address = format!("/clusters/{CLUSTER}/node?path=/acl");
+    for (name, reported) in [("vic", false), ("ann", false), ("bob", true)] {
+        let user = User::sign_in(&fixture.console, name).await;
+        let reply = eventually("it is mirrored", TIMEOUT, async || {
+            let reply = user.get(&address).await;
+            if reply.status == 200 { Ok(reply) } else { Err(reply.text) }
+        })
+        .await;
+        let acl = reply.json::<Value>()["acl"].to_string();
+        assert!(acl.contains("app:"), "the user name is visible: {acl}");
+        assert_eq!(acl.contains("aGFzaC1"), reported, "{name}: {acl}");
+    }
+}
+
+/// 40 parallel requests and ten streams of a user with a rule must not slow down others or fill the memory.
+#[tokio::test]
+async fn restricted_user_costs_no_more_than_others() {
+    let rules = "[[policy]]\npath = '/many/hidden-*'\ndeny = { viewer = ['view'] }\n";
+    let Some(fixture) = start_with_users(rules).await else { return };
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    zookeeper::create_children(&client, "/many", "file-", 20_000, b"").await;
+    zookeeper::create_children(&client, "/many", "hidden-", 1_000, b"").await;
+    let [vic, ann, bob] = User::sign_in_each(console, ["vic", "ann", "bob"]).await;
+    let address = "/clusters/test/children?path=/many&limit=100";
+    eventually("all znodes are mirrored", TIMEOUT, async || {
+        let reply = bob.get(address).await;
+        if reply.text.contains("\"total\":21000") { Ok(()) } else { Err(reply.text) }
+    })
+    .await;
+    let page: Value = vic.get_json(address).await;
+    assert_eq!(page["total"], 20_000);
+
+    let send_requests = async |_| {
+        for _ in 0..100_000 {
+            vic.get(address).await;
+        }
+    };
+    let measure = async {
+        let mut times = Vec::new();
+        for _ in 0..51 {
+            let start = Instant::now();
+            ann.get("/session").await;
+            times.push(start.elapsed());
+        }
+        times.sort();
+        times[times.len() / 2]
+    };
+    let median = tokio::select! {
+        _ = futures::future::join_all((0..40).map(send_requests)) => panic!("the load ended early"),
+        median = measure => median,
+    };
+    assert!(median < Duration::from_millis(500), "others wait {median:?}");
+
+    let before = console.resident_kib().unwrap();
+    let path = ZnodePath::parse("/many").unwrap();
+    let view = View::Children(ChildRange::first(path, View::MAX_ROWS));
+    let has_total = |expected| move |content: &Content| matches!(content, Content::Children(list) if list.total == expected);
+    let mut streams = Vec::new();
+    for _ in 0..10 {
+        let mut stream = vic.stream(Codec::Postcard).await;
+        let id = stream.subscribe(view.clone()).await;
+        stream.wait_for(id, TIMEOUT, "the children arrive", has_total(20_000)).await;
+        streams.push((stream, id));
+    }
+    zookeeper::put(&client, "/many/later", b"").await;
+    for (stream, id) in &mut streams {
+        stream.wait_for(*id, TIMEOUT, "the new child arrives", has_total(20_001)).await;
+    }
+    let growth = console.resident_kib().unwrap().saturating_sub(before) / 1_024;
+    assert!(growth < 200, "ten streams take {growth} MiB");
+}

@@ -1,0 +1,336 @@
+//! Creating, changing, deleting and restoring any znode.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use harness::console::{CLUSTER, Reply};
+use harness::scale::Quantiles;
+use harness::scale::memory::wait_for_znodes;
+use harness::wait::env_count;
+use harness::zookeeper::{self, EPHEMERAL, Options, PERSISTENT};
+use harness::{Console, Fixture, TIMEOUT, User, confirmation, eventually, print_line};
+use serde_json::json;
+use zookeeper_client::{Acl, AuthId, Client, Permission};
+use zooscope_protocol::action::{Create, CreateMode, ExecutionResult, Restore, SetData};
+use zooscope_protocol::bulk::{BulkAction, BulkRequest, BulkState, SelectedJob, SelectedTree, Selection};
+use zooscope_protocol::{Action, Bytes, Node, Outcome, Plan, RefusalCode, Target, ZnodePath};
+
+use crate::queue_fixture::refusal_code;
+
+const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
+
+pub(crate) fn node_target(node: &Node) -> Target {
+    let stat = &node.stat;
+    Target { path: node.path.clone(), czxid: stat.czxid, version: stat.version, session: stat.owner() }
+}
+
+fn set_data(node: &Node, data: &[u8]) -> Action {
+    Action::SetData(SetData { target: node_target(node), data: Bytes(data.to_vec()) })
+}
+
+pub(crate) fn create(path: &str, mode: CreateMode) -> Action {
+    Action::Create(Create { path: ZnodePath::parse(path).unwrap(), data: Bytes(b"new".to_vec()), mode })
+}
+
+fn restore(executed: &ExecutionResult) -> Action {
+    Action::Restore(Restore { audit_id: executed.audit_id.clone() })
+}
+
+pub(crate) fn bulk_deletion(tree: Target) -> BulkRequest {
+    BulkRequest { action: BulkAction::Delete {}, select: Selection::Tree(SelectedTree { tree }) }
+}
+
+/// Restores everything that a bulk job has deleted.
+pub(crate) async fn restore_job(console: &Console, job: &str) {
+    let select = Selection::Job(SelectedJob { job: job.to_owned() });
+    let plan = console.plan_bulk(&BulkRequest { action: BulkAction::Restore {}, select }).await.unwrap();
+    let ended = console.run_bulk(&plan, BULK_TIMEOUT).await;
+    assert_eq!((ended.state, ended.done), (BulkState::Done, plan.count), "{:?}", ended.results);
+}
+
+/// Executes a plan. Another client makes a change right before the transaction.
+async fn execute_late(console: &Console, plan: &Plan, change: impl Future<Output = ()>) -> ExecutionResult {
+    console.arm_failpoint("read_again", 1);
+    let change = async {
+        console.wait_for_failpoint().await;
+        change.await;
+        console.disarm_failpoint();
+    };
+    tokio::join!(console.execute_plan(plan, "late"), change).0.unwrap()
+}
+
+/// Waits until the mirror shows the znode, because plans use the mirror.
+async fn mirrored_node(get: impl AsyncFn(String) -> Reply, path: &str) -> Node {
+    let (parent, name) = path.rsplit_once('/').unwrap();
+    eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
+        let children = get(format!("/clusters/{CLUSTER}/children?path={parent}")).await.text;
+        if !children.contains(&format!("\"{name}\"")) {
+            return Err(children);
+        }
+        get(format!("/clusters/{CLUSTER}/node?path={path}")).await.result().map_err(|it| it.detail)
+    })
+    .await
+}
+
+/// The data of a znode and of everything below it.
+pub(crate) async fn read_tree(client: &Client, path: &str) -> BTreeMap<String, Vec<u8>> {
+    zookeeper::walk(client, path).await.into_iter().map(|(path, znode)| (path, znode.data)).collect()
+}
+
+/// Waits until the mirror shows a subtree of this size.
+async fn wait_for_tree(console: &Console, path: &str, znodes: usize) -> Target {
+    eventually("the subtree is mirrored", TIMEOUT, async || {
+        let node = console.wait_for_znode(path).await;
+        match console.plan(&Action::DeleteTree(node_target(&node))).await {
+            Ok(plan) if plan.steps.len() == znodes => Ok(node_target(&node)),
+            Err(problem) if problem.code == RefusalCode::UseBulk && znodes > 1_000 => Ok(node_target(&node)),
+            other => Err(other.map(|plan| plan.steps.len())),
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn second_editor_never_overwrites_the_first() {
+    let rules = "[[policy]]\npath = '/app/**'\nallow = { operator = ['restore', 'set_data'] }\n";
+    let Some(fixture) = Fixture::start_with_users("", rules, "").await else { return };
+    let client = fixture.client().await;
+    zookeeper::put(&client, "/app/config", b"old").await;
+    let [admin, operator] = User::sign_in_each(&fixture.console, ["bob", "ann"]).await;
+    let node = mirrored_node(async |address| admin.get(&address).await, "/app/config").await;
+    let first = admin.plan(&set_data(&node, b"first")).await.unwrap().plan;
+    let second = operator.plan(&set_data(&node, b"second")).await.unwrap().plan;
+    let executed: ExecutionResult = admin.execute_plan(&first, "first").await.json();
+    assert_eq!(executed.outcome, Outcome::Done, "{executed:?}");
+    let refused = operator.execute_plan(&second, "second").await;
+    let code = match refused.status {
+        200 => refused.json::<ExecutionResult>().refusal.unwrap().code,
+        _ => refused.problem().code,
+    };
+    assert_eq!(code, RefusalCode::Changed);
+    assert_eq!(client.get_data("/app/config").await.unwrap().0, b"first");
+
+    let undone = admin.execute_action(&restore(&executed)).await;
+    assert_eq!(client.get_data("/app/config").await.unwrap().0, b"old");
+    admin.execute_action(&restore(&undone)).await;
+    assert_eq!(client.get_data("/app/config").await.unwrap().0, b"first", "an undo can be undone");
+    let again = admin.plan(&restore(&executed)).await.unwrap_err();
+    assert_eq!(again.code, RefusalCode::NothingKept);
+}
+
+#[tokio::test]
+async fn lost_update_is_not_reported_as_success() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    zookeeper::put(&client, "/app/config", b"old").await;
+    let node = mirrored_node(async |address| console.get(&address).await, "/app/config").await;
+    let plan = console.plan(&set_data(&node, b"ours")).await.unwrap();
+    let executed = execute_late(console, &plan, zookeeper::put(&client, "/app/config", b"theirs")).await;
+    assert_eq!((executed.outcome, executed.refusal.unwrap().code), (Outcome::Refused, RefusalCode::Changed));
+    assert_eq!(client.get_data("/app/config").await.unwrap().0, b"theirs");
+}
+
+#[tokio::test]
+async fn large_data_is_replaced_and_restored() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    zookeeper::put(&client, "/app/blob", &vec![1; 900_000]).await;
+    let node = mirrored_node(async |address| console.get(&address).await, "/app/blob").await;
+    let same = console.plan(&set_data(&node, &vec![1; 900_000])).await.unwrap();
+    let refused = console.execute_plan(&same, "same").await.unwrap().refusal.unwrap();
+    assert_eq!(refused.code, RefusalCode::SameData, "the mirror has only the beginning");
+    let data = vec![2; SetData::MAX_DATA];
+    let (_, executed) = console.execute_action(&set_data(&node, &data)).await;
+    assert_eq!(client.get_data("/app/blob").await.unwrap().0, data);
+    assert!(console.get("/audit?limit=10").await.text.len() < 50_000, "the log shows only the first bytes");
+    console.execute_action(&restore(&executed)).await;
+    assert_eq!(client.get_data("/app/blob").await.unwrap().0, vec![1; 900_000]);
+}
+
+#[tokio::test]
+async fn znode_is_created_with_parents_and_their_acl() {
+    let extra = vec!["extendedTypesEnabled=true".to_owned()];
+    let options = Options { extra, ..zookeeper::options() };
+    let Some(fixture) = Fixture::start_with(options, "").await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    client.mkdir("/app/a", &PERSISTENT).await.unwrap();
+    let acl = [
+        Acl::new(Permission::ALL, AuthId::anyone()),
+        Acl::new(Permission::READ, AuthId::new("ip", "10.0.0.7")),
+    ];
+    client.set_acl("/app/a", &acl, None).await.unwrap();
+    mirrored_node(async |address| console.get(&address).await, "/app/a").await;
+    for path in ["/app/a/b", "/app/a/missing/parent/c"] {
+        let (_, executed) = console.execute_action(&create(path, CreateMode::Persistent)).await;
+        assert_eq!(executed.created.unwrap().as_str(), path);
+        assert_eq!(client.get_data(path).await.unwrap().0, b"new");
+        assert_eq!(client.get_acl(path).await.unwrap().0, acl);
+    }
+    assert_eq!(refusal_code(console, &create("/app/a/b", CreateMode::Persistent)).await, RefusalCode::Exists);
+    let (_, executed) = console.execute_action(&create("/app/job-", CreateMode::Sequential)).await;
+    assert_eq!(executed.created.unwrap().as_str(), "/app/job-0000000001");
+    for (path, mode) in [("/app/container", CreateMode::Container), ("/app/ttl", CreateMode::Ttl(3_600_000))]
+    {
+        console.execute_action(&create(path, mode)).await;
+        assert_eq!(client.get_data(path).await.unwrap().0, b"new");
+    }
+}
+
+#[tokio::test]
+async fn subtree_is_deleted_only_as_reviewed() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    for path in ["/app/tree/a/1", "/app/tree/a/2", "/app/tree/b"] {
+        zookeeper::put(&client, path, path.as_bytes()).await;
+    }
+    client.create("/app/tree/session", b"", &EPHEMERAL).await.unwrap();
+    let before = read_tree(&client, "/app/tree").await;
+    let target = wait_for_tree(console, "/app/tree", before.len()).await;
+    assert_eq!(refusal_code(console, &Action::Delete(target.clone())).await, RefusalCode::NotEmpty);
+    let ttl = console.plan(&create("/app/ttl", CreateMode::Ttl(1_000))).await.unwrap();
+    let refused = console.execute_plan(&ttl, "ttl").await.unwrap().refusal.unwrap();
+    assert!(refused.detail.contains("extendedTypesEnabled"), "{refused:?}");
+
+    let delete = Action::DeleteTree(target);
+    let plan = console.plan(&delete).await.unwrap();
+    let unconfirmed = console.execute(&plan.digest, &confirmation("", "none")).await.unwrap_err();
+    assert_eq!(unconfirmed.code, RefusalCode::NotConfirmed);
+    let executed = execute_late(console, &plan, zookeeper::put(&client, "/app/tree/b/new", b"")).await;
+    assert_eq!(executed.refusal.unwrap().code, RefusalCode::NotEmpty);
+    client.delete("/app/tree/b/new", None).await.unwrap();
+    assert_eq!(read_tree(&client, "/app/tree").await, before, "nothing was deleted");
+
+    wait_for_tree(console, "/app/tree", before.len()).await;
+    let (_, executed) = console.execute_action(&delete).await;
+    assert!(read_tree(&client, "/app/tree").await.is_empty());
+    console.execute_action(&restore(&executed)).await;
+    let mut persistent = before;
+    persistent.remove("/app/tree/session");
+    assert_eq!(read_tree(&client, "/app/tree").await, persistent);
+}
+
+#[tokio::test]
+async fn large_subtree_is_deleted_and_restored_in_batches() {
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    for directory in 0..25 {
+        client.mkdir(&format!("/app/large/{directory}"), &PERSISTENT).await.unwrap();
+        let mut writer = client.new_multi_writer();
+        for number in 0..100 {
+            writer.add_create(&format!("/app/large/{directory}/{number}"), b"data", &PERSISTENT).unwrap();
+        }
+        writer.commit().await.unwrap();
+    }
+    let before = read_tree(&client, "/app/large").await;
+    let tree = eventually("the whole subtree is mirrored", TIMEOUT, async || {
+        let target = wait_for_tree(console, "/app/large", before.len()).await;
+        let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
+        if plan.count as usize == before.len() { Ok(plan) } else { Err(plan.count) }
+    })
+    .await;
+    assert_eq!(tree.batches, 3);
+    // A client writes into the subtree after the plan.
+    zookeeper::put(&client, "/app/large/7/new", b"").await;
+    let ended = console.run_bulk(&tree, BULK_TIMEOUT).await;
+    assert_eq!((ended.state, ended.changed, ended.failed), (BulkState::Done, 2, 0), "{:?}", ended.because);
+    let left: Vec<_> = read_tree(&client, "/app/large").await.into_keys().collect();
+    assert_eq!(left, ["/app/large", "/app/large/7", "/app/large/7/new"], "with the parents of the new znode");
+
+    restore_job(console, &tree.digest).await;
+    client.delete("/app/large/7/new", None).await.unwrap();
+    assert_eq!(read_tree(&client, "/app/large").await, before);
+}
+
+#[tokio::test]
+async fn large_subtree_is_deleted_and_restored() {
+    let znodes = env_count("ZOOSCOPE_SUBTREE", 20_000) as usize;
+    const MAX_PLANNING: Duration = Duration::from_secs(20);
+    let Some(fixture) = Fixture::start().await else { return };
+    let (console, client) = (&fixture.console, fixture.client().await);
+    let all = console.cluster_info().await.info.znodes + znodes as u64;
+    zookeeper::create_children(&client, "/huge", "n", znodes - 1, b"data").await;
+    wait_for_znodes(console, all, BULK_TIMEOUT).await;
+    let before = read_tree(&client, "/huge").await;
+    let request = bulk_deletion(node_target(&console.wait_for_znode("/huge").await));
+
+    let is_planned = Cell::new(false);
+    let planning = async {
+        let start = Instant::now();
+        let plan = console.plan_bulk(&request).await.unwrap();
+        is_planned.set(true);
+        (plan, start.elapsed())
+    };
+    let other_requests = async {
+        let mut latencies = Vec::new();
+        while !is_planned.get() {
+            let start = Instant::now();
+            console.children("/").await;
+            latencies.push(start.elapsed());
+        }
+        Quantiles::of(latencies)
+    };
+    let ((plan, planned), latencies) = tokio::join!(planning, other_requests);
+    let start = Instant::now();
+    let ended = console.run_bulk(&plan, BULK_TIMEOUT).await;
+    let deleted = start.elapsed();
+    assert_eq!((ended.state, ended.done as usize), (BulkState::Done, znodes), "{:?}", ended.because);
+    assert_eq!(client.check_stat("/huge").await.unwrap(), None);
+    restore_job(console, &plan.digest).await;
+    let restored = start.elapsed() - deleted;
+    assert!(read_tree(&client, "/huge").await == before, "all data is restored");
+
+    let [median, longest] = [50.0, 100.0].map(|percent| latencies.percentile(percent));
+    print_line(&format!(
+        "{znodes} znodes: planned in {planned:?}, deleted in {deleted:?}, restored in {restored:?}; \
+         requests during the plan: p50 {median:?}, worst {longest:?}"
+    ));
+    assert!(planned < MAX_PLANNING, "{planned:?}");
+    // A blocked request would take as long as the plan.
+    assert!(longest < planned / 2 + Duration::from_millis(500), "{longest:?} of {planned:?}");
+}
+
+#[tokio::test]
+async fn policy_decides_who_changes_znodes() {
+    let rules = "[[policy]]\npath = '/open/**'\nallow = { operator = ['set_data', 'set_acl'] }\n\
+                 [[policy]]\npath = '/open/tree/hidden'\ndeny = { operator = ['view'] }\n\
+                 [[policy]]\npath = '/brokers/**'\nallow = { admin = ['delete'] }\n\
+                 [[mask]]\npath = '/open/secret'\nunless = 'admin'\n";
+    let Some(fixture) = Fixture::start_with_users("", rules, "").await else { return };
+    let client = fixture.client().await;
+    let open = ["/open/config", "/open/secret", "/open/tree/hidden"];
+    for path in open.into_iter().chain(["/closed/config", "/kafka/brokers/ids", "/brokers/ids"]) {
+        zookeeper::put(&client, path, b"old").await;
+    }
+    for path in ["/kafka/brokers/ids/1", "/brokers/ids/1"] {
+        client.create(path, b"{}", &EPHEMERAL).await.unwrap();
+    }
+    let [ann, bob] = User::sign_in_each(&fixture.console, ["ann", "bob"]).await;
+    let node = async |path: &str| mirrored_node(async |address| bob.get(&address).await, path).await;
+    let code = async |user: &User<'_>, action: &Action| user.plan(action).await.err().map(|it| it.code);
+    let forbidden = Some(RefusalCode::Forbidden);
+    let (open, secret) = (node("/open/config").await, node("/open/secret").await);
+    let closed = node("/closed/config").await;
+    assert_eq!(code(&ann, &set_data(&open, b"new")).await, None);
+    assert_eq!(code(&ann, &set_data(&secret, b"new")).await, forbidden, "the operator cannot see the data");
+    assert_eq!(code(&ann, &set_data(&closed, b"new")).await, forbidden);
+    assert_eq!(code(&ann, &Action::DeleteTree(node_target(&closed))).await, forbidden);
+    assert_eq!(code(&ann, &create("/closed/x", CreateMode::Persistent)).await, forbidden);
+    assert_eq!(code(&bob, &set_data(&closed, b"new")).await, None);
+    let tree = json!({"action": {"type": "delete"}, "select": {"tree": node_target(&closed)}});
+    assert_eq!(ann.plan_bulk(&tree).await.unwrap_err().code, RefusalCode::Forbidden);
+    let set_acls = |node: &Node| {
+        let acl = json!([{"scheme": "world", "id": "anyone", "permissions": 31}]);
+        let action = json!({"type": "set_acl", "acl_version": 0, "acl": acl});
+        json!({"action": action, "select": {"tree": node_target(node)}})
+    };
+    assert_eq!(ann.plan_bulk(&set_acls(&open)).await.unwrap().count, 1);
+    node("/open/tree/hidden").await;
+    let hidden = ann.plan_bulk(&set_acls(&node("/open/tree").await)).await.unwrap_err();
+    assert_eq!(hidden.code, RefusalCode::Forbidden, "a znode below it is hidden");
+
+    // Znodes of other systems need a rule that names the action.
+    let broker = Action::Delete(node_target(&node("/kafka/brokers/ids/1").await));
+    assert_eq!(code(&bob, &broker).await, Some(RefusalCode::NotAllowed));
+    bob.execute_action(&Action::Delete(node_target(&node("/brokers/ids/1").await))).await;
+}

@@ -1,0 +1,326 @@
+//! The credentials of the mirror and of actions: passwords, SASL and certificates.
+
+use std::path::Path;
+use std::time::Duration;
+
+use harness::console::run_with_config;
+use harness::tls_server::{CertificateAuthority, ServerCertificate, TlsServer};
+use harness::user::users_config;
+use harness::zookeeper::{self, Options, PERSISTENT, SESSION_TIMEOUT, free_port, options};
+use harness::{Console, TIMEOUT, eventually, write_private_file};
+use tokio::io::AsyncReadExt as _;
+use tokio::net::TcpListener;
+use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Error, Permission, SaslOptions};
+use zooscope_protocol::{ClusterStatus, Outcome, Role};
+
+use crate::lock_fixture::release_action;
+use crate::queue_fixture::requeue_action;
+
+const MIRROR_PASSWORD: &str = "looks-canary-7af3";
+const ACTOR_PASSWORD: &str = "acts-canary-91be";
+
+/// The mirror signs in as `looks`, and actions as `acts`.
+fn cluster_config(connect: &str, scheme: &str, mirror_password: &str, folder: &Path) -> String {
+    let identity = |table: &str, user: &str, password: &str| {
+        let file = write_private_file(folder, user, password);
+        let file = file.display();
+        format!("[cluster.{table}]\nscheme = '{scheme}'\nuser = '{user}'\npassword_file = '{file}'\n")
+    };
+    format!(
+        "[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n{}{}",
+        identity("auth", "looks", mirror_password),
+        identity("actor", "acts", ACTOR_PASSWORD)
+    )
+}
+
+fn tls_config(authority: &CertificateAuthority) -> String {
+    format!("[cluster.tls]\nca = '{}'\n", authority.file().display())
+}
+
+async fn connect_as(connect: &str, user: &str, password: &str) -> Client {
+    let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
+    connector.with_auth("digest", format!("{user}:{password}").as_bytes()).connect(connect).await.unwrap()
+}
+
+async fn auth_id(connect: &str, user: &str, password: &str) -> AuthId {
+    let client = connect_as(connect, user, password).await;
+    let path = format!("/id-{user}");
+    client.create(&path, b"", &CreateMode::Ephemeral.with_acls(Acls::creator_all())).await.unwrap();
+    client.get_acl(&path).await.unwrap().0[0].auth_id().clone()
+}
+
+#[tokio::test]
+async fn mirror_reads_and_actor_acts() {
+    let Some(server) = zookeeper::start(options()).await else { return };
+    let connect = server.connect();
+    let (looks, acts) =
+        (auth_id(&connect, "looks", MIRROR_PASSWORD).await, auth_id(&connect, "acts", ACTOR_PASSWORD).await);
+    let app = connect_as(&connect, "app", "app").await;
+    // Only the application and the console's two users have access.
+    let owned = |acts_may: Permission| {
+        vec![
+            Acl::new(Permission::ALL, AuthId::authed()),
+            Acl::new(Permission::READ, looks.clone()),
+            Acl::new(acts_may, acts.clone()),
+        ]
+    };
+    let directory = owned(Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE);
+    let directory = CreateMode::Persistent.with_acls(Acls::new(&directory));
+    // Without ADMIN, ZooKeeper does not return the whole ACL, and the item could not be moved.
+    let own = owned(Permission::READ | Permission::ADMIN);
+    for path in ["/app", "/app/lock", "/app/queue"] {
+        app.create(path, b"", &directory).await.unwrap();
+    }
+    let mut names = Vec::new();
+    for number in 0..2 {
+        let prefix = format!("/app/lock/_c_{number}7b3c2a1-0000-4000-8000-00000000000{number}-lock-");
+        let mode = CreateMode::EphemeralSequential.with_acls(Acls::new(&own));
+        let (_, sequence) = app.create(&prefix, b"", &mode).await.unwrap();
+        names.push(format!("{prefix}{sequence}"));
+    }
+    let item = CreateMode::PersistentSequential.with_acls(Acls::new(&own));
+    app.create("/app/queue/entry-100-", b"item", &item).await.unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let console =
+        Console::start_configured(&cluster_config(&connect, "digest", MIRROR_PASSWORD, folder.path())).await;
+    console.wait_until_live(TIMEOUT).await;
+
+    let mirror = connect_as(&connect, "looks", MIRROR_PASSWORD).await;
+    assert!(mirror.delete(&names[0], None).await.is_err());
+    assert!(mirror.set_data("/app/lock", b"", None).await.is_err());
+    let holder = console.wait_for_holder("/app/lock").await;
+    assert_eq!(holder.path.as_str(), names[0]);
+    console.execute_action(&release_action(&holder)).await;
+    let left = app.list_children("/app/lock").await.unwrap();
+    assert_eq!(left.len(), 1, "{left:?}");
+    let item = console.wait_for_items("/app/queue", 1).await.remove(0);
+    console.execute_action(&requeue_action(&item)).await;
+    let moved = app.list_children("/app/queue").await.unwrap();
+    assert!(moved.len() == 1 && !item.path.as_str().ends_with(&moved[0]), "{moved:?}");
+
+    // Nobody else can write markers, because they decide outcomes.
+    let nobody = zookeeper::client(&connect).await;
+    let markers = nobody.list_children("/zooscope/ops").await.unwrap();
+    assert!(markers.len() >= 2, "{markers:?}");
+    let marker = format!("/zooscope/ops/{}", markers[0]);
+    assert!(nobody.set_data(&marker, b"void", None).await.is_err());
+    assert!(mirror.create("/zooscope/ops/x", b"", &PERSISTENT).await.is_err());
+    drop((mirror, nobody));
+    // A session that was not closed would expire a moment later.
+    eventually("the actor's session is closed", Duration::from_secs(5), async || {
+        let open = harness::transaction_log::open_sessions(server.directory());
+        // Those of the application and the mirror.
+        if open.len() == 2 { Ok(()) } else { Err(open) }
+    })
+    .await;
+    let log = console.log();
+    assert!(!log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD), "no secret is logged");
+    for address in ["/clusters", "/audit?limit=100", "/clusters/test/node?path=/app/lock"] {
+        let reported = console.get(address).await.text;
+        assert!(!reported.contains("canary"), "{address}: {reported}");
+    }
+}
+
+#[tokio::test]
+async fn denied_actor_does_not_fall_back_to_mirror() {
+    let Some(server) = zookeeper::start(options()).await else { return };
+    let connect = server.connect();
+    let mirror = auth_id(&connect, "looks", MIRROR_PASSWORD).await;
+    let app = connect_as(&connect, "app", "app").await;
+    // The mirror's user may do everything here, and the actor's nothing.
+    let acl = [Acl::new(Permission::ALL, AuthId::authed()), Acl::new(Permission::ALL, mirror)];
+    create_lock(&app, &acl, &acl).await;
+    let folder = tempfile::tempdir().unwrap();
+    let console =
+        Console::start_configured(&cluster_config(&connect, "digest", MIRROR_PASSWORD, folder.path())).await;
+    console.wait_until_live(TIMEOUT).await;
+    let plan = console.plan(&release_action(&console.wait_for_holder("/lock").await)).await.unwrap();
+    let executed = console.execute_plan(&plan, "denied").await.unwrap();
+    assert_eq!(executed.outcome, Outcome::Refused, "{executed:?}");
+    assert_eq!(app.list_children("/lock").await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn password_is_sent_only_to_verified_server() {
+    let Some(server) = zookeeper::start(options()).await else { return };
+    let connect = server.connect();
+    let (authority, other) = (CertificateAuthority::new(), CertificateAuthority::new());
+    let valid = ServerCertificate { name: "localhost", expired: false };
+    let folder = tempfile::tempdir().unwrap();
+    let config = |connect: &str| {
+        cluster_config(connect, "digest", MIRROR_PASSWORD, folder.path()) + &tls_config(&authority)
+    };
+
+    let terminator = TlsServer::start(&authority, valid, &connect).await;
+    let at = format!("tcp+tls://localhost:{}", terminator.port());
+    let console = Console::start_configured(&config(&at)).await;
+    console.wait_until_live(TIMEOUT).await;
+    let received = String::from_utf8_lossy(&terminator.received_bytes()).into_owned();
+    assert!(received.contains(MIRROR_PASSWORD), "the password was sent over TLS");
+    assert!(!received.contains(ACTOR_PASSWORD), "the actor has not connected");
+
+    // Wrong name, expired, and issued by an unknown authority.
+    let wrong_name = ServerCertificate { name: "127.0.0.1", ..valid };
+    let expired = ServerCertificate { expired: true, ..valid };
+    for (what, vouches, certificate) in
+        [("name", &authority, wrong_name), ("time", &authority, expired), ("authority", &other, valid)]
+    {
+        let terminator = TlsServer::start(vouches, certificate, &connect).await;
+        let at = format!("tcp+tls://localhost:{}", terminator.port());
+        let console = Console::start_configured(&config(&at)).await;
+        eventually("the error is logged", TIMEOUT, async || {
+            let log = console.log();
+            if log.contains("the server's certificate is not trusted") { Ok(()) } else { Err(log) }
+        })
+        .await;
+        assert_ne!(console.cluster_info().await.info.status, ClusterStatus::Live, "{what}");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(terminator.received_bytes(), b"", "{what}: nothing was sent");
+    }
+
+    // A plaintext server receives a TLS handshake, but no password.
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let at = format!("tcp+tls://localhost:{}", listener.local_addr().unwrap().port());
+    let console = Console::start_configured(&config(&at)).await;
+    for _ in 0..2 {
+        let (mut stream, _) =
+            tokio::time::timeout(Duration::from_secs(10), listener.accept()).await.unwrap().unwrap();
+        let mut captured = vec![0; 64 * 1024];
+        let length = stream.read(&mut captured).await.unwrap();
+        let output = String::from_utf8_lossy(&captured[..length]);
+        assert_eq!(captured[0], 0x16, "a TLS handshake: {output}");
+        assert!(
+            !output.contains(MIRROR_PASSWORD) && !output.contains("looks") && !output.contains("digest"),
+            "{output}"
+        );
+    }
+    assert_ne!(console.cluster_info().await.info.status, ClusterStatus::Live);
+}
+
+#[tokio::test]
+async fn plaintext_password_to_remote_host_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let users = users_config(&[("bob", Role::Admin, false)]);
+    let config =
+        format!("{users}{}", cluster_config("zk.example:2181", "digest", MIRROR_PASSWORD, folder.path()));
+    for command in ["check-config", "serve"] {
+        let (code, output) = run_with_config(command, &config).await;
+        assert_eq!(code, Some(2), "{output}");
+        assert!(output.contains("cluster.auth") && output.contains("tcp+tls://"), "{output}");
+        assert!(!output.contains("canary"), "{output}");
+    }
+}
+
+/// Requires SASL.
+fn sasl_server(folder: &Path) -> Options {
+    let jaas = folder.join("jaas.conf");
+    let users = format!(
+        "Server {{ org.apache.zookeeper.server.auth.DigestLoginModule required \
+         user_looks=\"{MIRROR_PASSWORD}\" user_acts=\"{ACTOR_PASSWORD}\" user_app=\"app\"; }};"
+    );
+    std::fs::write(&jaas, users).unwrap();
+    let mut options = options();
+    options.java.push(format!("-Djava.security.auth.login.config={}", jaas.display()));
+    options.extra.extend(
+        [
+            "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+            "enforce.auth.enabled=true",
+            "enforce.auth.schemes=sasl",
+        ]
+        .map(str::to_owned),
+    );
+    options
+}
+
+/// Requires a client certificate of this authority. Returns the TLS port too.
+fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
+    let mut options = options();
+    let port = free_port(options.address).unwrap();
+    options.extra.extend([
+        "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned(),
+        format!("secureClientPort={port}"),
+        format!("ssl.keyStore.location={}", authority.issue_certificate("localhost").combined.display()),
+        format!("ssl.trustStore.location={}", authority.file().display()),
+        // The certificates of clients name users, not hosts.
+        "ssl.hostnameVerification=false".to_owned(),
+        "ssl.clientAuth=need".to_owned(),
+    ]);
+    (options, port)
+}
+
+async fn create_lock(app: &Client, directory: &[Acl], contender: &[Acl]) {
+    app.create("/lock", b"", &CreateMode::Persistent.with_acls(Acls::new(directory))).await.unwrap();
+    let prefix = "/lock/_c_07b3c2a1-0000-4000-8000-000000000000-lock-";
+    app.create(prefix, b"", &CreateMode::EphemeralSequential.with_acls(Acls::new(contender))).await.unwrap();
+}
+
+/// The mirror may read the lock, and only the actor may release it.
+async fn create_shared_lock(app: &Client, looks: AuthId, acts: AuthId) {
+    let all = Acl::new(Permission::ALL, AuthId::authed());
+    let reads = Acl::new(Permission::READ, looks);
+    let releases = Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE;
+    let directory = [all.clone(), reads.clone(), Acl::new(releases, acts.clone())];
+    let contender = [all, reads, Acl::new(Permission::READ, acts)];
+    create_lock(app, &directory, &contender).await;
+}
+
+async fn release_lock(console: &Console, app: &Client) {
+    console.wait_until_live(TIMEOUT).await;
+    console.execute_action(&release_action(&console.wait_for_holder("/lock").await)).await;
+    assert_eq!(app.list_children("/lock").await.unwrap(), Vec::<String>::new());
+}
+
+async fn connection_error(console: &Console) -> String {
+    eventually("an error is shown", TIMEOUT, async || {
+        let info = console.cluster_info().await.info;
+        info.error.clone().ok_or(info)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn sasl_authenticates_mirror_and_actor() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(server) = zookeeper::start(sasl_server(folder.path())).await else { return };
+    let connect = server.connect();
+    let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
+    let app = connector.with_sasl(SaslOptions::digest_md5("app", "app")).connect(&connect).await.unwrap();
+    create_shared_lock(&app, AuthId::new("sasl", "looks"), AuthId::new("sasl", "acts")).await;
+
+    let config = |password: &str| cluster_config(&connect, "sasl", password, folder.path());
+    let console = Console::start_configured(&config(MIRROR_PASSWORD)).await;
+    release_lock(&console, &app).await;
+    let marker = app.list_children("/zooscope/ops").await.unwrap().remove(0);
+    let denied = app.set_data(&format!("/zooscope/ops/{marker}"), b"void", None).await.unwrap_err();
+    assert_eq!(denied, Error::NoAuth, "nobody else can write markers");
+    let log = console.log();
+    assert!(!log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD), "no secret is logged");
+
+    let console = Console::start_configured(&config("not the password")).await;
+    let failed = connection_error(&console).await;
+    assert!(failed.contains("credentials"), "{failed}");
+}
+
+#[tokio::test]
+async fn certificate_authenticates_mirror_and_actor() {
+    let authority = CertificateAuthority::new();
+    let (options, port) = certificate_server(&authority);
+    let Some(server) = zookeeper::start(options).await else { return };
+    let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
+    let app = connector.with_auth("digest", b"app:app").connect(&server.connect()).await.unwrap();
+    create_shared_lock(&app, AuthId::new("x509", "CN=looks"), AuthId::new("x509", "CN=acts")).await;
+
+    let secure = format!("[[cluster]]\nname = 'test'\nzookeeper = 'tcp+tls://localhost:{port}'\n");
+    let ca = tls_config(&authority);
+    let own = |name: &str| {
+        let holder = authority.issue_certificate(name);
+        format!("certificate = '{}'\nkey = '{}'\n", holder.certificate.display(), holder.key.display())
+    };
+    let config = format!("{secure}{ca}{}[cluster.actor]\n{}", own("looks"), own("acts"));
+    let console = Console::start_configured(&config).await;
+    release_lock(&console, &app).await;
+
+    let console = Console::start_configured(&format!("{secure}{ca}")).await;
+    let failed = connection_error(&console).await;
+    assert!(failed.contains("answers"), "{failed}");
+}
