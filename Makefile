@@ -1,6 +1,6 @@
-# Everything a contributor runs. Each target installs what it lacks first; see .ci/install.
-# Cargo commands select targets, not packages: features then stay the same, and no dependency is built twice.
-# The site comes before the server, which looks for its folder when it is compiled.
+# Each target first installs what is missing on this machine (.ci/install).
+# Cargo commands select targets instead of packages, so that features stay the same and no dependency is built twice.
+# Build the site before the server: the server's build script looks for its folder.
 
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
@@ -8,47 +8,44 @@ PEERS := $(CARGO_TARGET_DIR)/peers/python
 
 .PHONY: demo test check site soak bench sbom
 
-# A private ZooKeeper, real clients at work on it, and the console. Ctrl-C stops all of it.
+# Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
 demo:
 	.ci/install demo
 	cargo bundle
 	cargo build --locked --bin zooscope
 	PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
 
-# Every test: unit, live against a real ZooKeeper, browser against a real Chromium.
+# Unit tests, integration tests with a real ZooKeeper, and browser tests in Chromium.
 test:
 	.ci/install test
 	cargo bundle
 	cargo build --locked --bin zooscope
 	ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) PYTHONPATH=$(PEERS) cargo test --locked --workspace --no-fail-fast
 
-# Formatting and lints, of the site's half for the browser too.
+# Formatting and lints, for the site also with the WebAssembly target.
 check:
 	.ci/install site
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
 	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown -- --deny warnings
 
-# The site alone, into target/site.
+# Builds only the site, into target/site.
 site:
 	.ci/install site
 	cargo bundle --release
 
-# The campaigns that `make test` runs in a short form: ten minutes of churn, twenty crashes of ZooKeeper under load, a thousand
-# releases that race with hand-overs, 500 crashes of the console or of ZooKeeper in the middle of moving items. The last needs the
-# points at which a build for release does not stop.
+# Longer runs of the randomised tests. The crash tests need a debug build, because release builds contain no failpoints.
 soak:
 	.ci/install test
 	cargo build --locked --release --bin zooscope
-	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_KILLS=20 ZOOSCOPE_RACES=1000 \
+	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_KILLS=20 ZOOSCOPE_RACES=1000 ZOOSCOPE_SUBTREE=100000 \
 		ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) PYTHONPATH=$(PEERS) \
-		cargo test --locked --test live -- churn killed_server race:: --nocapture
+		cargo test --locked --test integration -- churn killed_server race:: large_subtree --nocapture --test-threads=1
 	cargo build --locked --bin zooscope
 	ZOOSCOPE_CRASHES=500 ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) PYTHONPATH=$(PEERS) \
-		cargo test --locked --test live -- crashes --nocapture
+		cargo test --locked --test integration -- crashes --nocapture
 
-# What the console can carry, each figure against its reference of the same run: one table, also in target/bench.md. BENCH=scan
-# measures one row, BENCH='--write server/README.md' puts the table there.
+# Benchmarks, see tests/bench/README.md. BENCH=scan runs one of them, BENCH=--write updates the table there.
 bench:
 	.ci/install test
 	cargo bundle --release
@@ -56,7 +53,7 @@ bench:
 	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) \
 		cargo bench --locked --bench scale -- $(BENCH)
 
-# What the console is made of, for whoever looks for known faults in it: target/sbom/server.json and site.json, CycloneDX 1.5.
+# Software bills of materials (CycloneDX 1.5): target/sbom/server.json and site.json.
 SBOM := $(CARGO_TARGET_DIR)/tools/bin/cargo-cyclonedx cyclonedx --format json --spec-version 1.5 --override-filename part.sbom
 sbom:
 	.ci/install site
