@@ -169,7 +169,8 @@ impl Recorder {
                     return Ok(change);
                 }
             }
-            Ok(None)
+            // Otherwise the state before the first change could not be reached.
+            Ok(files.last().filter(|_| direction == Direction::Previous).map(|oldest| oldest.since))
         })
         .await
     }

@@ -210,3 +210,28 @@ async fn oldest_file_is_deleted_when_recording_is_too_large() {
     assert!(!files[0].exists(), "two files are larger than 1 MiB");
     assert!(wait_for_recording(&console).await.since > first);
 }
+
+#[tokio::test]
+async fn step_back_reaches_holder_from_before_the_recording() {
+    let Some(zookeeper) = zookeeper::start(zookeeper::options()).await else { return };
+    let client = zookeeper::client(&zookeeper.connect()).await;
+    let holder = hold_lock(&client).await;
+    let console = Console::start_live(&zookeeper.connect()).await;
+    let start = wait_for_recording(&console).await.since.unwrap();
+    client.delete(&holder, None).await.unwrap();
+    let step = async |to: &str, at: Timestamp| {
+        console.get_json::<HistoryStep>(&format!("/clusters/test/history/step?to={to}&at={at}")).await.at
+    };
+    let release = eventually("the release is recorded", TIMEOUT, async || step("next", start).await.ok_or(()));
+    assert_eq!(step("previous", release.await).await, Some(start));
+    assert_eq!(sessions_at(&console, start).await, [zookeeper::session_id(&client)]);
+    assert_eq!(step("previous", start).await, None);
+}
+
+/// Returns the path of the holder.
+async fn hold_lock(client: &Client) -> String {
+    let holder = format!("{LOCK}/{}", kazoo_contender(0));
+    zookeeper::put(client, LOCK, b"").await;
+    client.create(&holder, b"", &EPHEMERAL).await.unwrap();
+    holder
+}

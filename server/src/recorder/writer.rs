@@ -147,7 +147,7 @@ impl Writer {
     /// Writes what happened since the last recorded revision.
     fn record(&mut self, missed: u64) -> Result<(), Error> {
         let (newest, at) = (self.newest.clone(), self.seen_until);
-        let Some(recording) = &mut self.recording else { return Ok(()) };
+        let Some(recording) = &mut self.recording else { return self.resume() };
         let mut periods = self.shared.periods.lock();
         periods.dropped += missed;
         if newest.info.status != ClusterStatus::Live {
@@ -204,16 +204,16 @@ impl Writer {
             // For the addresses of clients.
             self.session_info.request(&View::Sessions { query: String::new(), limit: 1 });
         }
-        let result = if self.recording.is_some() {
-            self.commit()
-        } else if is_live && Instant::now() >= self.next_attempt {
-            self.begin_file()
-        } else {
-            Ok(())
-        };
+        let result = if self.recording.is_some() { self.commit() } else { self.resume() };
         if let Err(error) = result {
             self.fail(&error);
         }
+    }
+
+    /// Begins a file if the mirror is live and the pause after an error is over.
+    fn resume(&mut self) -> Result<(), Error> {
+        let is_live = self.newest.info.status == ClusterStatus::Live;
+        if is_live && Instant::now() >= self.next_attempt { self.begin_file() } else { Ok(()) }
     }
 
     fn commit(&mut self) -> Result<(), Error> {
