@@ -5,7 +5,7 @@
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
@@ -26,6 +26,8 @@ use crate::storage::create_private_folder;
 use crate::telemetry::error_chain;
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// A thread that woke up for each revision would compete with the stream for a processor.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const MINUTE: u64 = 60;
@@ -117,12 +119,13 @@ impl Writer {
         const MAX_DELAY_MS: i64 = 100;
         let mut last_tick = Instant::now();
         while !stop.is_cancelled() {
-            match self.revisions.recv_timeout(COMMIT_INTERVAL.saturating_sub(last_tick.elapsed())) {
+            match self.revisions.try_recv() {
                 Ok(revision) => self.receive(revision),
-                Err(RecvTimeoutError::Timeout) => {
+                Err(TryRecvError::Empty) => {
                     self.seen_until = self.seen_until.max(Timestamp(clock::now().0 - MAX_DELAY_MS));
+                    std::thread::sleep(POLL_INTERVAL);
                 }
-                Err(RecvTimeoutError::Disconnected) => break,
+                Err(TryRecvError::Disconnected) => break,
             }
             if last_tick.elapsed() >= COMMIT_INTERVAL {
                 last_tick = Instant::now();
