@@ -76,10 +76,11 @@ impl Periods {
         const UNKNOWN: &str = "A file of the recording is missing or damaged.";
         let between = self.files.windows(2).filter_map(|pair| {
             let [before, after] = pair else { return None };
+            let is_next = number(&after.path) <= number(&before.path) + 1;
             (before.until != after.since).then(|| RecordingGap {
                 since: before.until.min(after.since),
                 until: Some(after.since),
-                cause: after.cause.clone().unwrap_or_else(|| UNKNOWN.to_owned()),
+                cause: after.cause.clone().filter(|_| is_next).unwrap_or_else(|| UNKNOWN.to_owned()),
             })
         });
         let within = self.files.iter().flat_map(|file| file.gaps.iter().cloned());
