@@ -1,4 +1,7 @@
-//! Makes the site's folder, because the server resolves its path when it is compiled.
+//! Finds the commit. Also makes the site's folder, because the server resolves its path when it is compiled.
+
+use std::path::Path;
+use std::process::Command;
 
 fn main() {
     let site = "../target/site";
@@ -7,4 +10,16 @@ fn main() {
     // Debug builds read the site from disk while they run, so only release builds depend on its files.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
     println!("cargo::rerun-if-changed={}", if is_release { site } else { "build.rs" });
+
+    let commit = git(&["rev-parse", "--short=12", "HEAD"]);
+    println!("cargo::rustc-env=BUILD_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
+    if let Some(log) = git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|log| Path::new(log).exists()) {
+        println!("cargo::rerun-if-changed={log}");
+    }
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output =
+        Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

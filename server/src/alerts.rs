@@ -1,8 +1,10 @@
 //! Alerts about incidents, sent by webhook, also in Slack's format.
 //!
 //! Each receiver has a bounded queue and a task that retries while the receiver is down. Nothing else waits for a receiver.
+//! Undelivered alerts are saved in the data folder and sent after a restart.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +20,8 @@ use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::{Finding, FindingSubject, PathPattern, Role, Severity, Timestamp, ZnodePath};
 
 use crate::auth::Authorizer;
-use crate::secret::Secret;
+use crate::secret::{Secret, sha256};
+use crate::storage::write_atomic_unsynced;
 use crate::telemetry::error_chain;
 use crate::{clock, http_client};
 
@@ -111,21 +114,25 @@ impl Alerts {
     /// Starts a task for each receiver. `public_url` is the address of the console in links.
     pub fn start(
         receivers: &[Receiver],
+        data_dir: &Path,
         public_url: String,
         authorizer: Arc<Authorizer>,
         counts: AlertCounts,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Result<Self, String> {
-        let start = |receiver: &Receiver| {
+        let start = |(index, receiver): (usize, &Receiver)| {
             let (sender, queue) = mpsc::channel(QUEUE_LENGTH);
             let client = http_client::new()?;
-            let delivering = deliver(receiver.clone(), client, queue, counts.clone());
-            let stop = stop.clone();
-            tasks.spawn(async move { stop.run_until_cancelled(delivering).await });
+            let mut outbox = Outbox::open(data_dir, index, receiver, queue);
+            let (own, counts, stop) = (receiver.clone(), counts.clone(), stop.clone());
+            tasks.spawn(async move {
+                stop.run_until_cancelled(deliver(&own, &client, &mut outbox, &counts)).await;
+                outbox.save().await;
+            });
             Ok((receiver.clone(), sender))
         };
-        let receivers = receivers.iter().map(start).collect::<Result<_, String>>()?;
+        let receivers = receivers.iter().enumerate().map(start).collect::<Result<_, String>>()?;
         Ok(Self { receivers, public_url, authorizer, counts })
     }
 
@@ -173,27 +180,70 @@ pub async fn send_test<'a>(
 }
 
 /// Sends the alerts in their order. Retries while the receiver is down.
-async fn deliver(
-    receiver: Receiver,
-    client: reqwest::Client,
-    mut queue: mpsc::Receiver<String>,
-    counts: AlertCounts,
-) {
+async fn deliver(receiver: &Receiver, client: &reqwest::Client, outbox: &mut Outbox, counts: &AlertCounts) {
     let host = &receiver.host;
-    while let Some(body) = queue.recv().await {
-        let mut delay = MIN_RETRY_DELAY;
-        while let Err(error) = receiver.post(&client, &body).await {
-            counts.failed.inc();
-            let cause = error_chain(&error);
-            if !error.is_temporary() {
-                tracing::error!(host, error = cause, "a receiver refused an alert");
-                break;
+    let mut delay = MIN_RETRY_DELAY;
+    while let Some(body) = outbox.oldest().await {
+        let result = receiver.post(client, body).await;
+        let count = if result.is_ok() { &counts.delivered } else { &counts.failed };
+        count.inc();
+        match result {
+            Ok(()) => {}
+            Err(error) if error.is_temporary() => {
+                if delay == MIN_RETRY_DELAY {
+                    tracing::warn!(
+                        host,
+                        error = error_chain(&error),
+                        "cannot deliver an alert; trying again"
+                    );
+                }
+                tokio::time::sleep(delay).await;
+                delay = (delay * 2).min(MAX_RETRY_DELAY);
+                continue;
             }
-            if delay == MIN_RETRY_DELAY {
-                tracing::warn!(host, error = cause, "cannot deliver an alert; trying again");
-            }
-            tokio::time::sleep(delay).await;
-            delay = (delay * 2).min(MAX_RETRY_DELAY);
+            Err(error) => tracing::error!(host, error = error_chain(&error), "a receiver refused an alert"),
+        }
+        delay = MIN_RETRY_DELAY;
+        outbox.pending.pop_front();
+        outbox.save().await;
+    }
+}
+
+/// The undelivered alerts of one receiver.
+#[derive(Debug)]
+struct Outbox {
+    file: PathBuf,
+    pending: VecDeque<String>,
+    incoming: mpsc::Receiver<String>,
+}
+
+impl Outbox {
+    fn open(data_dir: &Path, index: usize, receiver: &Receiver, incoming: mpsc::Receiver<String>) -> Self {
+        // After a change of the configuration, saved alerts must not reach another receiver.
+        let identity = format!("{index} {:?} {} {}", receiver.format, receiver.role, receiver.url.expose());
+        let file = data_dir.join(format!("alerts-{}.json", hex::encode(&sha256(identity.as_bytes())[..8])));
+        let saved = std::fs::read(&file).ok().and_then(|json| serde_json::from_slice(&json).ok());
+        Self { file, pending: saved.unwrap_or_default(), incoming }
+    }
+
+    /// Waits for an alert, and saves new ones.
+    async fn oldest(&mut self) -> Option<&str> {
+        if self.pending.is_empty() {
+            self.pending.push_back(self.incoming.recv().await?);
+            self.save().await;
+        } else if !self.incoming.is_empty() {
+            self.save().await;
+        }
+        self.pending.front().map(String::as_str)
+    }
+
+    async fn save(&mut self) {
+        let room = QUEUE_LENGTH.saturating_sub(self.pending.len());
+        self.pending.extend(std::iter::from_fn(|| self.incoming.try_recv().ok()).take(room));
+        let (file, json) = (self.file.clone(), serde_json::to_vec(&self.pending).unwrap_or_default());
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || write_atomic_unsynced(&file, &json)).await
+        {
+            tracing::warn!(error = error_chain(&error), "cannot save the undelivered alerts");
         }
     }
 }

@@ -48,6 +48,7 @@ use crate::recorder::{Monitor, Recorder};
 use crate::session_info::{Demand, SessionPoller};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub const COMMIT: &str = env!("BUILD_COMMIT");
 
 /// How long the server waits for open requests, and then for its tasks, when it stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -119,7 +120,15 @@ pub async fn run(
     let mut recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
     let (public_url, alert_counts) = (config.public_url(address), metrics.alerts.clone());
-    let alerts = Alerts::start(&config.alerts, public_url, authorizer.clone(), alert_counts, &tasks, &stop);
+    let alerts = Alerts::start(
+        &config.alerts,
+        &config.data_dir,
+        public_url,
+        authorizer.clone(),
+        alert_counts,
+        &tasks,
+        &stop,
+    );
     let alerts = Arc::new(alerts.map_err(Error::Alerts)?);
     let mut clusters = Vec::new();
     for cluster in &config.clusters {
