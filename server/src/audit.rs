@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
 use rusqlite::Connection;
 use tokio_util::sync::CancellationToken;
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage, AuditPhase};
@@ -102,6 +103,10 @@ impl AuditLog {
             keep_days: config.keep_days,
             denial_limit: Arc::default(),
         })
+    }
+
+    pub fn write_failures(&self) -> &Counter {
+        &self.store.write_failures
     }
 
     /// Records an action before it starts. If this fails, the action must not start.

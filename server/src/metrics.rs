@@ -7,7 +7,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
@@ -20,7 +20,7 @@ use zooscope_protocol::{PathPattern, Timestamp};
 use crate::alerts::AlertCounts;
 use crate::app::{App, VisibleCluster};
 use crate::auth::Principal;
-use crate::{VERSION, clock, session_info};
+use crate::{COMMIT, VERSION, clock, session_info};
 
 /// The maximum number of locks with series of their own, and of queues, in each cluster.
 const MAX_PATHS: usize = 50;
@@ -48,7 +48,9 @@ impl Metrics {
 
 /// The text in the format of OpenMetrics.
 pub fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
-    let mut registry = Registry::with_prefix("zooscope");
+    let mut all = Registry::default();
+    register_process(&mut all);
+    let registry = all.sub_registry_with_prefix("zooscope");
     let metrics = &app.metrics;
     registry.register("stream_clients", "Browsers connected to the stream", metrics.stream_clients.clone());
     registry.register("actions", "Executed actions", metrics.actions.clone());
@@ -58,20 +60,46 @@ pub fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Erro
         ("stream_stalled", "Browsers disconnected because they did not read", &metrics.stream_stalled),
         ("alerts_delivered", "Delivered alerts", &metrics.alerts.delivered),
         ("alerts_failed", "Failed attempts to deliver an alert", &metrics.alerts.failed),
+        ("audit_write_failures", "Failed writes to the audit log", app.audit.write_failures()),
         ("roster_requests", "Queries for session details", &queries.requests),
         ("roster_failures", "Failed queries for session details", &queries.failures),
     ] {
         registry.register(name, help, counter.clone());
     }
     let mut gauges = Gauges::default();
-    gauges.add("build_info", "The version of the console", vec![("version", VERSION.to_owned())], 1.0);
+    let build = vec![("version", VERSION.to_owned()), ("commit", COMMIT.to_owned())];
+    gauges.add("build_info", "The version of the console", build, 1.0);
     for cluster in app.visible_clusters(principal) {
         add_cluster(&mut gauges, &cluster, &app.config.metric_paths);
     }
     registry.register_collector(Box::new(gauges));
     let mut text = String::new();
-    encode(&mut text, &registry)?;
+    encode(&mut text, &all)?;
     Ok(text)
+}
+
+/// The standard metrics of a process. `None` on systems without `/proc`.
+fn register_process(registry: &mut Registry) -> Option<()> {
+    /// `USER_HZ`, which is the same for all programs on Linux.
+    const TICKS_PER_SECOND: f64 = 100.0;
+    let read = |file: &str| std::fs::read_to_string(file).ok();
+    let (stat, status) = (read("/proc/self/stat")?, read("/proc/self/status")?);
+    // The numbers are those of proc(5). The second field may contain spaces.
+    let field =
+        |number: usize| stat.rsplit_once(')')?.1.split_whitespace().nth(number - 3)?.parse::<f64>().ok();
+    let after =
+        |text: &str, key: &str| text.split_once(key)?.1.split_whitespace().next()?.parse::<f64>().ok();
+    let cpu = ConstCounter::new((field(14)? + field(15)?) / TICKS_PER_SECOND);
+    registry.register("process_cpu_seconds", "User and system time", cpu);
+    let start = after(&read("/proc/stat")?, "btime")? + field(22)? / TICKS_PER_SECOND;
+    for (name, help, value) in [
+        ("process_resident_memory_bytes", "Resident memory", after(&status, "VmRSS:")? * 1_024.0),
+        ("process_start_time_seconds", "When the process started, in Unix time", start),
+        ("process_threads", "Threads", field(20)?),
+    ] {
+        registry.register(name, help, ConstGauge::new(value));
+    }
+    Some(())
 }
 
 /// Converts the text to the older format of Prometheus, in which the name of a counter ends in `_total` everywhere.

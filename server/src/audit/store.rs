@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
 use rusqlite::types::{Type, ValueRef};
 use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior, params};
 use sha2::{Digest as _, Sha256};
@@ -60,6 +61,7 @@ pub(super) struct Store {
     path: PathBuf,
     pub(super) writer: Mutex<Connection>,
     readers: Arc<Semaphore>,
+    pub(super) write_failures: Counter,
 }
 
 impl Store {
@@ -73,6 +75,7 @@ impl Store {
             path,
             writer: Mutex::new(writer),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
+            write_failures: Counter::default(),
         })
     }
 
@@ -83,7 +86,10 @@ impl Store {
         snapshots: &[ZnodeSnapshot],
     ) -> Result<(), AuditError> {
         let mut writer = self.writer.lock();
-        append(&mut writer, &mut entry, snapshots).map_err(self.database_error("write"))?;
+        if let Err(error) = append(&mut writer, &mut entry, snapshots) {
+            self.write_failures.inc();
+            return Err(self.database_error("write")(error));
+        }
         // The lock is still held, so that the newest entry is the last in `audit.head`.
         let AuditEntry { seq, audit_id, hash, .. } = &entry;
         tracing::info!(audit_id, seq, hash, "audit");
