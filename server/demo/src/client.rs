@@ -3,7 +3,7 @@
 //! These clients stand for the programs that the console observes, so they use `zookeeper_client` directly.
 
 use std::future::Future;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -70,6 +70,7 @@ impl Client {
 
     fn record(&self, event: &str, lock: Option<&str>, queue: Option<&str>, node: Option<&str>) {
         self.log.record(&ClientEvent {
+            at_ms: UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as i64),
             client: self.name.clone(),
             event: event.to_owned(),
             lock: lock.map(str::to_owned),

@@ -15,6 +15,8 @@ pub struct ClientLog(Arc<File>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientEvent {
+    /// Unix time in milliseconds.
+    pub at_ms: i64,
     /// The client's name, which it also writes as data if its library allows it.
     pub client: String,
     /// `waits`, `acquired`, `released`, `gave_up`, `lost` (its znode was deleted before it released), `enqueued`, `took`, `finished`

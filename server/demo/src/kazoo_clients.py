@@ -34,6 +34,7 @@ class Client:
     def report(self, event, **about):
         session = self.zk.client_id[0] if self.zk.client_id else 0
         line = {"client": self.name, "event": event, **about, "session": "0x%016x" % (session & (2**64 - 1))}
+        line["at_ms"] = int(time.time() * 1000)
         # A single write keeps the lines of several clients apart.
         sys.stdout.write(json.dumps(line) + "\n")
 
