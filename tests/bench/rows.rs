@@ -13,11 +13,12 @@ use harness::wait;
 use crate::table::Row;
 
 /// In the order in which they are measured.
-pub(crate) const ROWS: [&str; 12] = [
+pub(crate) const ROWS: [&str; 13] = [
     "screens",
     "caches",
     "directory",
     "latency",
+    "recorder",
     "writes",
     "browsers",
     "change",
@@ -49,6 +50,9 @@ pub(crate) async fn measure(wanted: &[String]) -> Result<Vec<Row>, Box<dyn Error
     }
     if is_wanted("latency") {
         found(stream::latency().await?);
+    }
+    if is_wanted("recorder") {
+        found(stream::recorder().await?);
     }
     if is_wanted("writes") {
         found(stream::write_rate().await?);

@@ -109,10 +109,15 @@ impl Console {
 
     /// Keeps the arguments, the address and the data.
     pub async fn restart(&mut self) {
+        self.restart_with_env(&[]).await;
+    }
+
+    pub async fn restart_with_env(&mut self, variables: &[(&str, &str)]) {
         if self.is_running() {
             self.child.kill();
         }
-        let command = Command::new(process::binary());
+        let mut command = Command::new(process::binary());
+        command.envs(variables.iter().copied());
         (self.child, self.address) =
             process::spawn(command, &self.arguments, self.address(), self.directory.path()).await;
     }

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+pub mod alert_receiver;
 pub mod browser;
 pub mod console;
 pub mod fixture;
@@ -14,6 +15,7 @@ pub mod peers;
 pub mod proxy;
 pub mod requirements;
 pub mod scale;
+pub mod service;
 pub mod stream;
 pub mod tls_server;
 pub mod transaction_log;

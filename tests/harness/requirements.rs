@@ -46,6 +46,15 @@ pub fn find_program(
         .ok_or_else(|| MissingRequirement::new(names.join(" or "), hint))
 }
 
+/// Finds a program that `.ci/install` installs, or reports a skipped test.
+pub fn require_program(name: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let folders =
+        std::env::split_paths(&path).chain(["/usr/sbin".into(), package_file("../target/peers/bin")]);
+    let found = folders.map(|folder| folder.join(name)).find(|program| program.is_file());
+    or_skip(found.ok_or_else(|| MissingRequirement::new(name, "run `.ci/install test`")))
+}
+
 pub fn package_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }

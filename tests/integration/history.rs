@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use harness::requirements::or_skip;
 use harness::stream::StreamClient;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, wait_for_children};
 use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, User, eventually};
@@ -25,7 +26,7 @@ struct Moment {
 }
 
 /// Waits until the console records without a gap.
-async fn wait_for_recording(console: &Console) -> RecordedPeriod {
+pub(crate) async fn wait_for_recording(console: &Console) -> RecordedPeriod {
     eventually("the console records", TIMEOUT, async || {
         let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
         let is_recording = period.since.is_some() && period.gaps.iter().all(|gap| gap.until.is_some());
@@ -222,7 +223,8 @@ async fn step_back_reaches_holder_from_before_the_recording() {
     let step = async |to: &str, at: Timestamp| {
         console.get_json::<HistoryStep>(&format!("/clusters/test/history/step?to={to}&at={at}")).await.at
     };
-    let release = eventually("the release is recorded", TIMEOUT, async || step("next", start).await.ok_or(()));
+    let release =
+        eventually("the release is recorded", TIMEOUT, async || step("next", start).await.ok_or(()));
     assert_eq!(step("previous", release.await).await, Some(start));
     assert_eq!(sessions_at(&console, start).await, [zookeeper::session_id(&client)]);
     assert_eq!(step("previous", start).await, None);
@@ -234,4 +236,73 @@ async fn hold_lock(client: &Client) -> String {
     zookeeper::put(client, LOCK, b"").await;
     client.create(&holder, b"", &EPHEMERAL).await.unwrap();
     holder
+}
+
+async fn wait_for_gap(console: &Console, cause: &str) {
+    eventually(&format!("a gap says `{cause}`"), TIMEOUT, async || {
+        let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
+        if period.gaps.iter().any(|gap| gap.cause.contains(cause)) { Ok(()) } else { Err(period) }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn full_disk_and_damaged_file_leave_console_live() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    let console = &mut fixture.console;
+    wait_for_recording(console).await;
+    console.limit_file_size(Some(1));
+    hold_lock(&client).await;
+    console.wait_for_holder(LOCK).await;
+    wait_for_gap(console, "could not be written").await;
+    console.limit_file_size(None);
+    wait_for_recording(console).await;
+    assert_eq!(sessions_at(console, clock::now()).await, [zookeeper::session_id(&client)]);
+
+    console.kill();
+    let file = console.data_dir().join("history/test/000002.db");
+    std::fs::write(&file, [7; 10_000]).unwrap();
+    std::fs::remove_file(file.with_extension("db-wal")).unwrap();
+    console.restart().await;
+    console.wait_for_holder(LOCK).await;
+    wait_for_gap(console, "damaged").await;
+    wait_for_recording(console).await;
+    assert_eq!(sessions_at(console, clock::now()).await, [zookeeper::session_id(&client)]);
+}
+
+#[tokio::test]
+async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
+    let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    let Some(_) = or_skip(std::fs::metadata(&library).map_err(|_| "libfaketime is missing")) else { return };
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let client = fixture.client().await;
+    let holder = hold_lock(&client).await;
+    let console = &mut fixture.console;
+    let file = console.data_dir().join("offset");
+    let set_offset = |offset: &str| {
+        std::fs::write(file.with_extension("new"), offset).unwrap();
+        std::fs::rename(file.with_extension("new"), &file).unwrap();
+    };
+    set_offset("+0");
+    let variables = [
+        ("LD_PRELOAD", library.as_str()),
+        ("FAKETIME_TIMESTAMP_FILE", file.to_str().unwrap()),
+        ("FAKETIME_NO_CACHE", "1"),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+    ];
+    console.restart_with_env(&variables).await;
+    wait_for_recording(console).await;
+    let moment = clock::now();
+
+    // One hour less than the 14 days that are kept.
+    set_offset("+335h");
+    wait_for_gap(console, "set forward").await;
+    client.delete(&holder, None).await.unwrap();
+    wait_for_recording(console).await;
+    assert_eq!(sessions_at(console, moment).await, [zookeeper::session_id(&client)]);
+    set_offset("+334h");
+    wait_for_gap(console, "set back").await;
+    hold_lock(&client).await;
+    console.wait_for_holder(LOCK).await;
 }

@@ -1,16 +1,12 @@
 //! Incidents, their alerts, and the contention map.
 
-use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use harness::alert_receiver::AlertReceiver;
 use harness::console::run_with_config;
-use harness::zookeeper::{free_port, options};
+use harness::service::unused_port;
+use harness::zookeeper::options;
 use harness::{Fixture, Peer, TIMEOUT, User, eventually, write_private_file};
-use parking_lot::Mutex;
 use reqwest::header::ACCEPT;
 use ring::hmac;
 use serde_json::{Value, json};
@@ -25,41 +21,6 @@ const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s =
 /// An incident opens and closes ten seconds after its finding.
 const INCIDENT_TIMEOUT: Duration = Duration::from_secs(40);
 const ALERT_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// An HTTP server that keeps the headers and bodies of all requests.
-#[derive(Debug, Clone, Default)]
-struct AlertReceiver(Arc<Mutex<Vec<(HeaderMap, String)>>>);
-
-impl AlertReceiver {
-    async fn start(port: u16) -> Self {
-        let receiver = Self::default();
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
-        let router = Router::new().fallback(keep_request).with_state(receiver.clone());
-        tokio::spawn(async move { axum::serve(listener, router).await });
-        receiver
-    }
-
-    fn messages(&self) -> Vec<Value> {
-        self.0.lock().iter().map(|(_, body)| serde_json::from_str(body).unwrap()).collect()
-    }
-
-    async fn wait_for_messages(&self, count: usize, limit: Duration) -> Vec<Value> {
-        eventually(&format!("{count} alerts arrive"), limit, async || {
-            let messages = self.messages();
-            if messages.len() >= count { Ok(messages) } else { Err(messages) }
-        })
-        .await
-    }
-}
-
-async fn keep_request(State(receiver): State<AlertReceiver>, headers: HeaderMap, body: String) -> StatusCode {
-    receiver.0.lock().push((headers, body));
-    StatusCode::NO_CONTENT
-}
-
-fn unused_port() -> u16 {
-    free_port(IpAddr::from([127, 0, 0, 1])).unwrap()
-}
 
 /// Returns the session of the waiter. The clients are named `PATH#holder` and `PATH#waiter`.
 async fn block_lock(kazoo: &Peer, path: &str) -> String {
@@ -99,7 +60,15 @@ async fn long_wait_is_alerted_once_and_resolved() {
     })
     .await;
 
-    // Until now, nobody listens there.
+    // The receiver has been down until now. The alert must survive a crash.
+    eventually("the delivery fails", TIMEOUT, async || {
+        console.log().contains("cannot deliver an alert").then_some(()).ok_or(())
+    })
+    .await;
+    // Incidents are saved once a second.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    fixture.console.restart().await;
+    let console = &fixture.console;
     let receiver = AlertReceiver::start(port).await;
     let opened = receiver.wait_for_messages(1, ALERT_TIMEOUT).await.remove(0);
     assert_eq!((&opened["event"], &opened["about"]), (&json!("opened"), &json!({"lock": "/locks/pay"})));
@@ -110,8 +79,6 @@ async fn long_wait_is_alerted_once_and_resolved() {
     let tag: String = tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(headers["x-zooscope-signature"], format!("sha256={tag}").as_str());
 
-    fixture.console.restart().await;
-    let console = &fixture.console;
     console.wait_until_live(TIMEOUT).await;
     let holder = console.wait_for_holder("/locks/pay").await;
     console.execute_action(&release_action(&holder)).await;

@@ -22,6 +22,7 @@ mod export;
 mod findings;
 mod hardening;
 mod history;
+mod history_campaigns;
 mod holder_check;
 mod incidents;
 mod item_actions;

@@ -3,11 +3,20 @@
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
+use harness::alert_receiver::AlertReceiver;
+use harness::console::encode_query;
 use harness::requirements::{find_program, or_skip, package_file};
+use harness::service::{Service, unused_port};
 use harness::zookeeper::{EPHEMERAL, kazoo_contender, options};
 use harness::{Fixture, TIMEOUT, eventually, zookeeper};
+use serde_json::{Value, json};
+use zooscope_demo::ClientLog;
+use zooscope_demo::workload::{self, Workload};
+use zooscope_protocol::view::Deadlock;
 
+use crate::lock_fixture::release_action;
 use crate::queue_fixture::create_items;
 
 const RULES: &str = include_str!("../../server/packaging/prometheus/zooscope.rules.yml");
@@ -44,6 +53,8 @@ async fn rules_and_dashboard_use_existing_metrics() {
     let Some(text) = busy_metrics().await else { return };
     for sample in [
         "zooscope_locks{cluster=\"test\",kind=\"mutex\",state=\"contended\"} 1.0",
+        "zooscope_audit_write_failures_total 0",
+        "\nprocess_resident_memory_bytes ",
         "zooscope_waiters{cluster=\"test\"} 1.0",
         "zooscope_queue_depth{cluster=\"test\",path=\"/busy/queue\"} 3.0",
         "zooscope_lock_waiters{cluster=\"test\",path=\"/busy/lock\"} 1.0",
@@ -72,4 +83,89 @@ async fn promtool_accepts_metrics_and_rules() {
     check.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
     let output = check.wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
+}
+
+/// Starts a Prometheus with the alert rules, and an Alertmanager that sends deadlocks to a webhook.
+async fn start_monitoring(target: &str, port: u16, webhook_port: u16) -> Option<[Service; 2]> {
+    let manager_port = unused_port();
+    let config = json!({
+        "route": {
+            "receiver": "ignore", "group_by": ["alertname"], "group_wait": "1s", "group_interval": "1s",
+            "routes": [{"matchers": ["alertname=ZooKeeperDeadlock"], "receiver": "test"}],
+        },
+        "receivers": [
+            {"name": "ignore"},
+            {"name": "test", "webhook_configs": [{"url": format!("http://127.0.0.1:{webhook_port}")}]},
+        ],
+    });
+    let command = format!(
+        "prometheus-alertmanager --config.file=config --storage.path=data --cluster.listen-address= \
+         --web.listen-address=127.0.0.1:{manager_port}"
+    );
+    let manager = Service::start(&command, &[("config", &config.to_string())])?;
+    manager.wait_for_port(manager_port).await;
+    let config = json!({
+        "global": {"scrape_interval": "3s", "evaluation_interval": "3s"},
+        "rule_files": ["rules"],
+        "alerting": {"alertmanagers": [{"static_configs": [{"targets": [format!("127.0.0.1:{manager_port}")]}]}]},
+        "scrape_configs": [{"job_name": "zooscope", "static_configs": [{"targets": [target]}]}],
+    });
+    let command = format!(
+        "prometheus --config.file=config --storage.tsdb.path=data --web.listen-address=127.0.0.1:{port}"
+    );
+    let prometheus = Service::start(&command, &[("config", &config.to_string()), ("rules", RULES)])?;
+    prometheus.wait_for_port(port).await;
+    Some([manager, prometheus])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn demo_deadlock_alerts_once_and_resolves() {
+    const ALERT_TIMEOUT: Duration = Duration::from_secs(90);
+    let direct_port = unused_port();
+    let direct = AlertReceiver::start(direct_port).await;
+    let managed_port = unused_port();
+    let managed = AlertReceiver::start(managed_port).await;
+    let config = format!(
+        "[[metric]]\npath = '/**'\n[[alert]]\nurl = 'http://127.0.0.1:{direct_port}'\ncodes = ['deadlock']"
+    );
+    let Some(Fixture { console, zookeeper }) = Fixture::start_with(options(), &config).await else { return };
+    let port = unused_port();
+    let Some(_services) = start_monitoring(console.address(), port, managed_port).await else { return };
+    let log = ClientLog::to_file(&console.data_dir().join("clients.jsonl")).unwrap();
+    let workload = Workload::start(workload::Options::new(zookeeper.connect(), log)).await;
+    eventually("the clients deadlock", ALERT_TIMEOUT, async || {
+        console.get_json::<Vec<Deadlock>>("/clusters/test/deadlocks").await.pop().ok_or(())
+    })
+    .await;
+    let start = Instant::now();
+    direct.wait_for_messages(1, ALERT_TIMEOUT / 3).await;
+    let by_webhook = start.elapsed();
+    managed.wait_for_messages(1, ALERT_TIMEOUT - by_webhook).await;
+    harness::print_line(&format!(
+        "deadlock alert: webhook {by_webhook:?}, Alertmanager {:?}",
+        start.elapsed()
+    ));
+
+    let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
+    let targets =
+        dashboard["panels"].as_array().unwrap().iter().filter_map(|panel| panel["targets"].as_array());
+    let queries: Vec<&str> = targets.flatten().map(|target| target["expr"].as_str().unwrap()).collect();
+    assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());
+    for query in queries.into_iter().chain(["zooscope_alerts_delivered_total == 1"]) {
+        let encoded = encode_query(&query.replace("$cluster", "test"));
+        let url = format!("http://127.0.0.1:{port}/api/v1/query?query={encoded}");
+        eventually(query, TIMEOUT, async || {
+            let answer: Value = reqwest::get(&url).await.unwrap().json().await.unwrap();
+            if answer["data"]["result"][0].is_object() { Ok(()) } else { Err(answer) }
+        })
+        .await;
+    }
+
+    let holder = console.wait_for_holder("/app/locks/account-a").await;
+    console.execute_action(&release_action(&holder)).await;
+    for (receiver, key, first) in [(direct, "event", "opened"), (managed, "status", "firing")] {
+        let messages = receiver.wait_for_messages(2, ALERT_TIMEOUT).await;
+        assert_eq!(messages.iter().map(|message| &message[key]).collect::<Vec<_>>(), [first, "resolved"]);
+    }
+    workload.stop().await;
 }

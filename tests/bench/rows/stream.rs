@@ -1,14 +1,15 @@
 //! Measurements of changes on the stream.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness::scale::quantiles::format_millis;
 use harness::scale::seeded_zookeeper::{self, Budget};
-use harness::scale::{latency, many_browsers, write_rate};
+use harness::scale::{Quantiles, latency, many_browsers, write_rate};
 use harness::wait;
 use harness::zookeeper::PrivateZooKeeper;
-use harness::{Fixture, TIMEOUT};
+use harness::{Console, Fixture, TIMEOUT};
 
 use super::{format_count, format_mebibytes, format_seconds, measurement_time};
 use crate::table::Row;
@@ -27,6 +28,36 @@ pub(super) async fn latency() -> Result<Vec<Row>, Box<dyn Error>> {
             .with_reference(format_millis(watch), Some(frame.as_secs_f64() / watch.as_secs_f64()))
     };
     Ok(vec![row(50.0, Duration::from_millis(2)), row(99.0, Duration::from_millis(10))])
+}
+
+/// The latency of the stream under load, with and without the recorder.
+pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
+    const RUNS: usize = 5;
+    let zookeeper = PrivateZooKeeper::start(seeded_zookeeper::server_options(1_024)).await?;
+    let connect = zookeeper.connect();
+    let mut locks = many_browsers::ContendedLocks::create(&connect).await;
+    let load =
+        tokio::spawn(async move { locks.hand_over_locks(1_000, Duration::MAX, &Arc::default()).await });
+    // No multiple of the interval of the load, so that the samples fall into all of its phases.
+    let every = Duration::from_millis(23);
+    let changes = (measurement_time().as_millis() / every.as_millis() / 8) as usize * 2;
+    let mut medians = [Vec::new(), Vec::new()];
+    for _ in 0..RUNS {
+        for (keep_days, medians) in [14, 0].into_iter().zip(&mut medians) {
+            let console =
+                Console::start_with_config(&connect, &format!("[history]\nkeep_days = {keep_days}")).await;
+            console.wait_until_live(TIMEOUT).await;
+            medians.push(latency::measure(&connect, &console, changes, every).await.frame.percentile(50.0));
+        }
+    }
+    load.abort();
+    let [with, without] = medians.map(|medians| Quantiles::of(medians).percentile(50.0));
+    let ratio = with.as_secs_f64() / without.as_secs_f64();
+    let name = "one change beside 1,000 a second until its frame, p50; reference: no recorder";
+    Ok(vec![
+        Row::new(name, format_millis(with), "at most 1.05", ratio <= 1.05)
+            .with_reference(format_millis(without), Some(ratio)),
+    ])
 }
 
 pub(super) async fn write_rate() -> Result<Vec<Row>, Box<dyn Error>> {

@@ -24,7 +24,7 @@ pub struct Latency {
 /// Adds and removes one waiter at a time.
 pub async fn measure(connect: &str, console: &Console, changes: usize, every: Duration) -> Latency {
     let writer = seeded_zookeeper::client(connect).await;
-    writer.create(LOCK, b"", &PERSISTENT).await.expect("the directory is made");
+    writer.mkdir(LOCK, &PERSISTENT).await.expect("the directory is made");
     create_contender(&writer, 0).await;
     let mut stream = StreamClient::open(console).await;
     let view = View::Lock { path: ZnodePath::parse(LOCK).expect("a path") };
@@ -84,6 +84,7 @@ pub async fn measure(connect: &str, console: &Console, changes: usize, every: Du
     }
     watch_task.abort();
     stream_task.abort();
+    writer.delete(&contender_path(0), None).await.expect("the holder is deleted");
     Latency { frame: Quantiles::of(frame), watch: Quantiles::of(watch) }
 }
 

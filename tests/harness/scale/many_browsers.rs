@@ -207,7 +207,7 @@ async fn collect_frames(
 }
 
 /// When a contender became the holder, by the name of its znode.
-pub(super) type CommitTimes = Arc<Mutex<HashMap<String, Instant>>>;
+pub type CommitTimes = Arc<Mutex<HashMap<String, Instant>>>;
 
 fn view() -> View {
     View::Locks { query: LOCKS.0.to_owned(), sort: LockSort::Path, limit: 1_000 }
@@ -218,14 +218,15 @@ fn holders(list: &zooscope_protocol::view::LockList) -> Holders {
     held.map(|(path, holder)| (path, holder.path.name().to_owned())).collect()
 }
 
-pub(super) struct ContendedLocks {
+#[derive(Debug)]
+pub struct ContendedLocks {
     clients: Vec<Client>,
     queues: Vec<std::collections::VecDeque<(usize, String)>>,
     next: usize,
 }
 
 impl ContendedLocks {
-    pub(super) async fn create(connect: &str) -> Self {
+    pub async fn create(connect: &str) -> Self {
         let mut clients = Vec::new();
         for _ in 0..SESSIONS {
             clients.push(seeded_zookeeper::client(connect).await);
@@ -254,12 +255,7 @@ impl ContendedLocks {
     }
 
     /// Replaces holders at the given rate, and returns the number of changes.
-    pub(super) async fn hand_over_locks(
-        &mut self,
-        rate: usize,
-        span: Duration,
-        committed: &CommitTimes,
-    ) -> usize {
+    pub async fn hand_over_locks(&mut self, rate: usize, span: Duration, committed: &CommitTimes) -> usize {
         let start = Instant::now();
         let mut ticks = interval(CHANGE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);

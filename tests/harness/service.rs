@@ -1,0 +1,55 @@
+//! Other programs that run beside the console, such as Prometheus or nginx.
+
+use std::fs::File;
+use std::net::IpAddr;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+use tokio::net::TcpStream;
+use zooscope_demo::child::Child;
+
+use crate::requirements::require_program;
+use crate::zookeeper::free_port;
+use crate::{TIMEOUT, eventually};
+
+/// Killed on drop; its folder is removed.
+#[derive(Debug)]
+pub struct Service {
+    _child: Child,
+    folder: TempDir,
+}
+
+impl Service {
+    /// Runs a command line in a new folder with these files. Returns `None` and reports a skipped test if the program is not installed.
+    pub fn start(command_line: &str, files: &[(&str, &str)]) -> Option<Self> {
+        let mut words = command_line.split_whitespace();
+        let mut command = Command::new(require_program(words.next().expect("a program"))?);
+        let folder = tempfile::tempdir().expect("a directory");
+        for (name, text) in files {
+            crate::write_private_file(folder.path(), name, text);
+        }
+        let log = File::create(folder.path().join("log")).expect("a log file");
+        command.args(words).current_dir(folder.path()).env("HOME", folder.path());
+        command.stdin(Stdio::null()).stdout(log.try_clone().expect("a log file")).stderr(log);
+        let child = Child::spawn_in(&mut command, folder.path()).expect("the program starts");
+        Some(Self { _child: child, folder })
+    }
+
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.folder().join("log")).unwrap_or_default()
+    }
+
+    pub async fn wait_for_port(&self, port: u16) {
+        let connect = async || TcpStream::connect(("127.0.0.1", port)).await.map_err(|_| self.log());
+        eventually("the program listens", TIMEOUT, connect).await;
+    }
+}
+
+pub fn unused_port() -> u16 {
+    free_port(IpAddr::from([127, 0, 0, 1])).expect("a free port")
+}

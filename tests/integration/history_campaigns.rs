@@ -1,0 +1,133 @@
+//! The recorder over a longer time. `make soak` runs these tests in their full length.
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use harness::requirements::or_skip;
+use harness::scale::many_browsers::ContendedLocks;
+use harness::scale::{Quantiles, seeded_zookeeper};
+use harness::wait::{env_count, env_seconds};
+use harness::{Fixture, print_line};
+use zooscope::clock;
+use zooscope_demo::workload::{self, Workload};
+use zooscope_demo::{ClientEvent, ClientLog};
+use zooscope_protocol::api::{LockBody, Page};
+use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::{Lock, Member, Timestamp};
+
+use crate::history::wait_for_recording;
+
+fn random_moments(from: Timestamp, to: Timestamp) -> impl Iterator<Item = Timestamp> {
+    let random = RandomState::new();
+    (0_u32..).map(move |number| Timestamp(from.0 + (random.hash_one(number) % from.millis_until(to)) as i64))
+}
+
+/// Compares a lock with the events of its clients until a time. Clients that queued within `margin_ms` may have any order.
+fn assert_matches_log(lock: &Lock, events: &[&ClientEvent], at: Timestamp, margin_ms: i64) {
+    let mut last_events: Vec<&ClientEvent> = Vec::new();
+    for event in events.iter().filter(|event| event.at_ms <= at.0) {
+        last_events.retain(|last| last.session != event.session);
+        last_events.push(event);
+    }
+    let session = |member: &Member| member.session.unwrap().to_string();
+    for (members, state) in [(&lock.holders, "acquired"), (&lock.waiters, "waits")] {
+        let logged = last_events.iter().filter(|event| event.event == state);
+        let logged: BTreeSet<String> = logged.map(|event| event.session.clone()).collect();
+        assert_eq!(
+            members.iter().map(session).collect::<BTreeSet<_>>(),
+            logged,
+            "{state} {} at {at}",
+            lock.path
+        );
+    }
+    let queued =
+        |member: &Member| last_events.iter().find(|event| event.session == session(member)).unwrap().at_ms;
+    for pair in lock.waiters.windows(2) {
+        assert!(queued(&pair[0]) < queued(&pair[1]) + margin_ms, "the order of {} at {at}", lock.path);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn past_matches_demo_log_at_random_moments() {
+    let half = env_seconds("ZOOSCOPE_DEMO_SECONDS", 24) / 2;
+    // Beside other tests, a client may need seconds to log a change.
+    let margin_ms = i64::from(env_count("ZOOSCOPE_MARGIN_MS", 3_000));
+    let Some(mut fixture) = or_skip(seeded_zookeeper::start_empty().await) else { return };
+    let console = &mut fixture.console;
+    let log = console.data_dir().join("clients.jsonl");
+    let options = workload::Options::new(fixture.zookeeper.connect(), ClientLog::to_file(&log).unwrap());
+    let workload = Workload::start(options).await;
+    wait_for_recording(console).await;
+    let from = clock::now();
+    tokio::time::sleep(half).await;
+    console.kill();
+    let killed = clock::now();
+    console.restart().await;
+    let gaps = wait_for_recording(console).await.gaps;
+    tokio::time::sleep(half).await;
+    let to = Timestamp(clock::now().0 - margin_ms);
+    workload.stop().await;
+
+    let is_in_gap = |at: &Timestamp| gaps.iter().any(|gap| gap.since <= *at && Some(*at) < gap.until);
+    assert!(is_in_gap(&killed), "{gaps:?}");
+    let log = std::fs::read_to_string(log).unwrap();
+    let events: Vec<ClientEvent> = log.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+    let paths: BTreeSet<&str> = events.iter().filter_map(|event| event.lock.as_deref()).collect();
+    let mut compared = 0;
+    for at in random_moments(from, to).filter(|at| !is_in_gap(at)).take(100) {
+        let page: Page<LockBody> = console.get_json(&format!("/clusters/test/locks?at={at}")).await;
+        for path in &paths {
+            let events: Vec<_> = events.iter().filter(|event| event.lock.as_deref() == Some(path)).collect();
+            if events.iter().all(|event| (event.at_ms - at.0).abs() > margin_ms) {
+                let shown = page.items.iter().find(|body| body.lock.path.as_str() == *path);
+                assert_matches_log(shown.map_or(&Lock::default(), |body| &body.lock), &events, at, margin_ms);
+                compared += 1;
+            }
+        }
+    }
+    print_line(&format!("100 moments in {:?}: {compared} states of locks match the client log", half * 2));
+    assert!(compared > 200, "{compared}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_contender_is_recorded_under_load() {
+    let span = env_seconds("ZOOSCOPE_RECORDING_SECONDS", 8);
+    let rate = env_count("ZOOSCOPE_RECORDING_RATE", 200) as usize;
+    let Some(Fixture { console, zookeeper }) = or_skip(seeded_zookeeper::start_empty().await) else { return };
+    let before = wait_for_recording(&console).await;
+    let mut locks = ContendedLocks::create(&zookeeper.connect()).await;
+    let from = clock::now();
+    let changes = locks.hand_over_locks(rate, span, &Arc::default()).await;
+    let to = clock::now();
+
+    let recorded = harness::eventually("each contender is recorded", harness::TIMEOUT, async || {
+        let (mut recorded, mut created) = (0, changes / 2);
+        for LockBody { lock, .. } in console.locks().await {
+            let address = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);
+            let timeline: LockTimeline = console.get_json(&address).await;
+            recorded += timeline.contenders.len() + timeline.left_out as usize;
+            created += lock.holders.len() + lock.waiters.len();
+        }
+        if recorded == created { Ok(recorded) } else { Err((recorded, created)) }
+    })
+    .await;
+    let after = wait_for_recording(&console).await;
+    assert_eq!((after.dropped, after.gaps), (0, Vec::new()));
+
+    let mut times = Vec::new();
+    for at in random_moments(from, to).take(20) {
+        let start = Instant::now();
+        console.get_json::<Page<LockBody>>(&format!("/clusters/test/locks?at={at}")).await;
+        times.push(start.elapsed());
+    }
+    let times = Quantiles::of(times);
+    print_line(&format!(
+        "{changes} changes in {span:?}: all {recorded} contenders recorded in {} MiB; a past moment takes {:?}, at most {:?}",
+        (after.bytes - before.bytes) >> 20,
+        times.percentile(50.0),
+        times.percentile(100.0),
+    ));
+    assert!(times.percentile(50.0) < Duration::from_secs(2));
+}
