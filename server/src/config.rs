@@ -10,9 +10,10 @@ pub mod limits;
 pub mod listen;
 pub(crate) mod policy;
 pub(crate) mod recipe;
+mod sources;
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,8 +21,9 @@ use clap::Args;
 use clap::builder::FalseyValueParser;
 use serde::Deserialize;
 use zooscope_model::{Declarations, Thresholds};
-use zooscope_protocol::{Declaration, PathPattern};
+use zooscope_protocol::{AuthMode, Declaration, PathPattern};
 
+use self::sources::Sources;
 use crate::alerts::Receiver;
 use crate::auth::policy::Policy;
 use crate::auth::settings::Auth;
@@ -31,6 +33,7 @@ pub use cluster::Cluster;
 pub use dead_letter::DeadLetters;
 pub use limits::{Audit, History, Limits};
 pub use listen::{Certificate, Listen};
+pub use sources::Setting;
 
 /// The flags of `serve`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
@@ -74,7 +77,7 @@ pub struct Config {
     pub metric_paths: Vec<PathPattern>,
     /// Needed to reload the configuration.
     pub flags: Flags,
-    /// SHA-256 of the configuration file and the users file, in hexadecimal. Empty without a configuration file.
+    /// SHA-256 of the configuration file and the users file, in hexadecimal.
     pub hash: String,
 }
 
@@ -109,12 +112,6 @@ pub enum Error {
         #[source]
         source: std::io::Error,
     },
-    #[error("config: `{path}` is not valid")]
-    File {
-        path: PathBuf,
-        #[source]
-        source: Box<toml::de::Error>,
-    },
     /// `key` is a key of the file or a flag.
     #[error("{key}: {why}")]
     Value { key: String, why: String },
@@ -135,24 +132,63 @@ fn parse_pattern(key: &str, text: &str) -> Result<PathPattern, Error> {
 }
 
 impl Config {
-    const DEFAULT_FILE: &'static str = "zooscope.toml";
-
     pub fn load(flags: &Flags) -> Result<Self, Error> {
-        let path = match &flags.config {
-            Some(path) => Some(path.as_path()),
-            None => Some(Path::new(Self::DEFAULT_FILE)).filter(|path| path.exists()),
-        };
-        let Some(path) = path else { return Self::merge(flags, File::default()) };
-        let text = std::fs::read_to_string(path)
-            .map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
-        let file: File = toml::from_str(&text)
-            .map_err(|source| Error::File { path: path.to_owned(), source: Box::new(source) })?;
-        if file.auth.has_inline_passwords() {
+        let sources = Sources::read(flags)?;
+        let file: File = sources.parse()?;
+        if let Some(path) = sources.file.as_ref().filter(|_| sources.file_has_passwords) {
             read_private_file(path).map_err(|why| Error::value("auth.user", why))?;
         }
-        let users = file.auth.users_text()?;
-        let hash = hex::encode(sha256(&[text.as_bytes(), users.as_bytes()].concat()));
+        let hash = hex::encode(sha256((sources.text + &file.auth.users_text()?).as_bytes()));
         Ok(Self { hash, ..Self::merge(flags, file)? })
+    }
+
+    /// For commands that read ZooKeeper directly: only the settings about its contents apply.
+    pub fn load_for_reading(flags: &Flags) -> Result<Self, Error> {
+        let File { cluster, recipe, dead_letter, thresholds, .. } = Sources::read(flags)?.parse()?;
+        let history = History { keep_days: 0, ..History::default() };
+        Self::merge(
+            flags,
+            File { cluster, recipe, dead_letter, thresholds, history, read_only: true, ..File::default() },
+        )
+    }
+
+    /// The values that are in force, without secrets.
+    pub fn settings(&self) -> Result<Vec<Setting>, Error> {
+        let (flags, mut resolved) = (&self.flags, Vec::new());
+        let mut add = |key: &str, value: toml::Value, source: String| {
+            resolved.push(Setting { key: key.to_owned(), value, source })
+        };
+        let flag = |name: &str| {
+            let is_argument = std::env::args_os()
+                .any(|argument| argument.to_string_lossy().starts_with(&format!("--{name}")));
+            if is_argument {
+                format!("--{name}")
+            } else {
+                format!("ZOOSCOPE_{}", name.to_uppercase().replace('-', "_"))
+            }
+        };
+        add("auth.mode", self.auth.mode.to_string().into(), "default".to_owned());
+        add("auth.idle", humantime::format_duration(self.auth.idle).to_string().into(), "default".to_owned());
+        if let Some(listen) = &flags.listen {
+            add("listen", listen.clone().into(), flag("listen"));
+        }
+        if let Some(folder) = &flags.data_dir {
+            add("data_dir", folder.display().to_string().into(), flag("data-dir"));
+        }
+        if flags.read_only {
+            add("read_only", true.into(), flag("read-only"));
+        }
+        for (index, cluster) in self.clusters.iter().take(flags.zookeeper.len()).enumerate() {
+            add(&format!("cluster.{index}.name"), cluster.name.clone().into(), flag("zookeeper"));
+            add(
+                &format!("cluster.{index}.zookeeper"),
+                cluster.mirror_access.connect.to_string().into(),
+                flag("zookeeper"),
+            );
+        }
+        let mut settings = Sources::read(flags)?.settings(flags, resolved);
+        settings.retain(|setting| setting.key != "auth.loopback_role" || self.auth.mode == AuthMode::None);
+        Ok(settings)
     }
 
     /// The flags already contain the environment variables.

@@ -85,11 +85,6 @@ struct OidcTable {
 }
 
 impl AuthTable {
-    /// Then only the user of the console may read the configuration file.
-    pub(super) fn has_inline_passwords(&self) -> bool {
-        !self.user.is_empty()
-    }
-
     /// The contents of `users_file`, or nothing.
     pub(super) fn users_text(&self) -> Result<String, Error> {
         let text = self.users_file.as_deref().map(read_private_file).transpose();

@@ -1,0 +1,272 @@
+//! Merges the configuration file with the `ZOOSCOPE__…` variables, and lists the source of each value.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::de::DeserializeOwned;
+use toml::{Table, Value};
+
+use super::{Error, Flags, invalid};
+
+/// It has two underscores, because Kubernetes sets `ZOOSCOPE_PORT` and others for a service of this name.
+const PREFIX: &str = "ZOOSCOPE__";
+const DEFAULT_FILE: &str = "zooscope.toml";
+/// A test checks that its values are the defaults.
+const EXAMPLE: &str = include_str!("../../console.example.toml");
+const SECRET_KEYS: [&str; 3] = ["password", "sha256", "url"];
+
+/// The values of the file, overridden by those of the environment.
+#[derive(Debug, Default)]
+pub(super) struct Sources {
+    pub(super) file: Option<PathBuf>,
+    pub(super) text: String,
+    pub(super) file_has_passwords: bool,
+    table: Table,
+    /// The keys that variables set, such as `cluster.0.name`.
+    variable_keys: Vec<String>,
+}
+
+/// A value of the configuration that is in force.
+#[derive(Debug)]
+pub struct Setting {
+    pub key: String,
+    pub value: Value,
+    /// A flag, a variable, the file, or `default`.
+    pub source: String,
+}
+
+impl Sources {
+    pub(super) fn read(flags: &Flags) -> Result<Self, Error> {
+        let default = || Some(PathBuf::from(DEFAULT_FILE)).filter(|path| path.exists());
+        let file = flags.config.clone().or_else(default);
+        let mut sources = file.as_deref().map(Self::read_file).transpose()?.unwrap_or_default();
+        let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+        sources.apply(std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))))?;
+        Ok(sources)
+    }
+
+    fn read_file(path: &Path) -> Result<Self, Error> {
+        let text = std::fs::read_to_string(path)
+            .map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
+        let table: Table = toml::from_str(&text).map_err(|error| {
+            // The complete error would quote the line, which may contain a secret.
+            let offset = error.span().map_or(0, |span| span.start);
+            let line = 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+            Error::value(
+                "config",
+                format!("correct line {line} of `{}`: {}", path.display(), error.message()),
+            )
+        })?;
+        let file_has_passwords = table.get("auth").and_then(|auth| auth.get("user")).is_some();
+        Ok(Self { file: Some(path.to_owned()), text, file_has_passwords, table, variable_keys: Vec::new() })
+    }
+
+    fn apply(&mut self, variables: impl Iterator<Item = (String, String)>) -> Result<(), Error> {
+        let mut values = Vec::new();
+        for (name, text) in variables {
+            match name.strip_prefix(PREFIX) {
+                Some(key) => values.push((key.to_ascii_lowercase().replace("__", "."), parse_value(&text))),
+                None => refuse_single_underscores(&name)?,
+            }
+        }
+        // Entry 2 of a list must exist before entry 10.
+        let order = |part: &str| (part.parse::<usize>().ok(), part.to_owned());
+        values.sort_by_cached_key(|(key, _)| key.split('.').map(order).collect::<Vec<_>>());
+        for (key, value) in values {
+            *entry(&mut self.table, &key).map_err(|why| Error::value(variable_name(&key), why))? = value;
+            self.variable_keys.push(key);
+        }
+        Ok(())
+    }
+
+    pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        serde_path_to_error::deserialize(Value::Table(self.table.clone())).map_err(|error| {
+            let key = error.path().to_string().replace('[', ".").replace(']', "");
+            let (why, source) = (error.inner().message(), self.source(&key));
+            let advice = if why.ends_with("expected a string") { "add quotes in" } else { "correct" };
+            Error::value(key, format!("{why}; {advice} {source}"))
+        })
+    }
+
+    fn source(&self, key: &str) -> String {
+        let is_related = |own: &&String| is_within(key, own) || is_within(own, key);
+        match (self.variable_keys.iter().rfind(is_related), &self.file) {
+            (None, Some(file)) => file.display().to_string(),
+            (own, _) => variable_name(own.map_or(key, String::as_str)),
+        }
+    }
+
+    /// All values, without secrets. `resolved` has the values that flags set or that depend on other values.
+    pub(super) fn settings(&self, flags: &Flags, resolved: Vec<Setting>) -> Vec<Setting> {
+        let mut settings = BTreeMap::new();
+        let mut add = |key: String, value: Value, source: String| {
+            let is_secret = key.rsplit('.').next().is_some_and(|name| SECRET_KEYS.contains(&name));
+            let value = if is_secret { "(hidden)".into() } else { value };
+            settings.insert(key.clone(), Setting { key, value, source });
+        };
+        let mut own = self.table.clone();
+        if !flags.zookeeper.is_empty() {
+            own.remove("cluster");
+        }
+        let mut defaults: Table = toml::from_str(EXAMPLE).unwrap_or_default();
+        if let Some(Value::Array(clusters)) = defaults.get_mut("cluster") {
+            let count = own.get("cluster").and_then(Value::as_array).map_or(flags.zookeeper.len(), Vec::len);
+            *clusters = clusters.iter().cycle().take(count.max(1)).cloned().collect();
+        }
+        flatten(defaults).into_iter().for_each(|(key, value)| add(key, value, "default".to_owned()));
+        let own = flatten(own);
+        own.iter().for_each(|(key, value)| add(key.clone(), value.clone(), self.source(key)));
+        for Setting { key, value, source } in resolved {
+            if source != "default" || !own.contains_key(&key) {
+                add(key, value, source);
+            }
+        }
+        settings.into_values().collect()
+    }
+}
+
+fn variable_name(key: &str) -> String {
+    format!("{PREFIX}{}", key.to_ascii_uppercase().replace('.', "__"))
+}
+
+fn is_within(key: &str, parent: &str) -> bool {
+    key.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+/// Otherwise a console with `ZOOSCOPE_AUTH_MODE` would start without sign-in.
+fn refuse_single_underscores(name: &str) -> Result<(), Error> {
+    const KEYS: [&str; 18] = [
+        "ALERT_",
+        "ALLOWED_HOSTS",
+        "AUDIT_",
+        "AUTH_",
+        "BASE_PATH",
+        "CLUSTER_",
+        "DEAD_LETTER_",
+        "DRAIN_S",
+        "HISTORY_",
+        "LIMITS_",
+        "MASK_",
+        "METRIC_",
+        "OPS_LISTEN",
+        "POLICY_",
+        "RECIPE_",
+        "THRESHOLDS_",
+        "TLS_",
+        "TRUSTED_PROXIES",
+    ];
+    let is_key =
+        name.strip_prefix("ZOOSCOPE_").is_some_and(|rest| KEYS.iter().any(|key| rest.starts_with(key)));
+    let is_service_link = name.contains("_SERVICE_") || name.contains("_PORT");
+    if is_key && !is_service_link {
+        return invalid(
+            name,
+            "unknown variable; separate its parts with two underscores, as in ZOOSCOPE__AUTH__MODE",
+        );
+    }
+    Ok(())
+}
+
+/// Text needs no quotes. No key takes a TOML date or a fraction, so these are text, too.
+fn parse_value(text: &str) -> Value {
+    match text.parse() {
+        Ok(Value::Datetime(_) | Value::Float(_)) | Err(_) => text.into(),
+        Ok(value) => value,
+    }
+}
+
+/// The value of a key such as `cluster.0.name`. Creates the missing tables and lists.
+fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
+    let empty = || Value::Table(Table::new());
+    let mut parts = key.split('.');
+    let mut value = table.entry(parts.next().unwrap_or_default()).or_insert_with(empty);
+    for part in parts {
+        let index = part.parse::<usize>().ok();
+        if index.is_some() && *value == empty() {
+            *value = Value::Array(Vec::new());
+        }
+        value = match (value, index) {
+            (Value::Table(table), None) => table.entry(part).or_insert_with(empty),
+            (Value::Array(list), Some(index)) if index <= list.len() => {
+                list.resize_with(list.len().max(index + 1), empty);
+                &mut list[index]
+            }
+            (Value::Array(list), _) => {
+                return Err(format!(
+                    "entries of a list are numbered from 0; write {} instead of `{part}`",
+                    list.len()
+                ));
+            }
+            _ => return Err(format!("there is no key `{part}` here; see console.example.toml")),
+        };
+    }
+    Ok(value)
+}
+
+/// Each value with its complete key. Lists of plain values stay whole.
+fn flatten(table: Table) -> BTreeMap<String, Value> {
+    let (mut values, mut open) = (BTreeMap::new(), Vec::from_iter(table));
+    while let Some((key, value)) = open.pop() {
+        match value {
+            Value::Table(table) => {
+                open.extend(table.into_iter().map(|(name, value)| (format!("{key}.{name}"), value)))
+            }
+            Value::Array(list) if list.iter().any(Value::is_table) => {
+                open.extend(
+                    list.into_iter().enumerate().map(|(index, value)| (format!("{key}.{index}"), value)),
+                );
+            }
+            value => drop(values.insert(key, value)),
+        }
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::File;
+    use super::*;
+
+    #[test]
+    fn every_example_key_works_as_variable() {
+        // Includes the keys that are commented out.
+        let lines = EXAMPLE.lines().filter(|line| *line != "trusted_proxies = []");
+        let lines =
+            lines.map(|line| line.trim_start_matches('#')).filter(|line| line.parse::<Table>().is_ok());
+        let text = lines.collect::<Vec<_>>().join("\n");
+        let values = flatten(text.parse().unwrap());
+        assert!(values.len() > 110, "{}", values.len());
+        let mut sources = Sources::default();
+        let unquoted = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        sources.apply(values.iter().map(|(key, value)| (variable_name(key), unquoted(value)))).unwrap();
+        assert_eq!(sources.parse::<File>().unwrap(), toml::from_str(&text).unwrap());
+    }
+
+    #[test]
+    fn list_can_have_more_than_ten_entries() {
+        let mut sources = Sources::default();
+        sources
+            .apply(
+                (0..12).rev().map(|index| (format!("{PREFIX}ALLOWED_HOSTS__{index}"), format!("h{index}"))),
+            )
+            .unwrap();
+        assert_eq!(sources.parse::<File>().unwrap().allowed_hosts[11], "h11");
+    }
+
+    #[test]
+    fn errors_name_the_variable() {
+        for name in [
+            "ZOOSCOPE__AUTH__MOD",
+            "ZOOSCOPE__AUHT__MODE",
+            "ZOOSCOPE__HISTORY__KEEP_DAYS",
+            "ZOOSCOPE__CLUSTER__1__NAME",
+            "ZOOSCOPE__CLUSTER__NAME",
+            "ZOOSCOPE_AUTH_MODE",
+        ] {
+            let mut sources = Sources::default();
+            let applied = sources.apply([(name.to_owned(), "x".to_owned())].into_iter());
+            let error = applied.and_then(|()| sources.parse::<File>()).unwrap_err().to_string();
+            assert!(error.contains(name) && !error.contains('\n'), "{name}: {error}");
+        }
+    }
+}
