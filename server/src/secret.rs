@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use rustix::process::{Gid, getegid, getgroups};
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
@@ -17,7 +18,7 @@ impl Secret {
         Self(Zeroizing::new(text))
     }
 
-    /// Reads a file that contains only the secret, and that only its owner can read. Errors: what to correct.
+    /// Reads a file that contains only the secret, and that other users cannot read. Errors: what to correct.
     pub fn from_file(path: &Path) -> Result<Self, String> {
         let text = read_private_file(path)?;
         let text = Zeroizing::new(text);
@@ -44,19 +45,27 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// Reads a file that only its owner can read. Errors: what to correct.
+/// Reads a file that other users cannot read. Errors: what to correct.
 pub fn read_private_file(path: &Path) -> Result<String, String> {
-    use std::os::unix::fs::PermissionsExt as _;
+    use std::os::unix::fs::MetadataExt as _;
     let shown = path.display();
-    let unreadable = |error: std::io::Error| format!("`{shown}` cannot be read: {error}");
+    let unreadable = |error: std::io::Error| format!("`{shown}` cannot be read: {error}; check its path and its owner");
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
-    if metadata.permissions().mode() & 0o077 != 0 {
+    // Kubernetes and systemd grant access to secrets through the group.
+    let forbidden = if is_trusted_group(metadata.gid()) { 0o037 } else { 0o077 };
+    if metadata.mode() & forbidden != 0 {
         return Err(format!("`{shown}` can be read by others; chmod 600 {shown}"));
     }
     if metadata.len() > Secret::MAX_FILE_BYTES {
         return Err(format!("`{shown}` is too long"));
     }
     std::fs::read_to_string(path).map_err(unreadable)
+}
+
+/// Root's group, or one of this process.
+fn is_trusted_group(group: u32) -> bool {
+    let own = getgroups().unwrap_or_default().into_iter().chain([getegid()]);
+    own.map(Gid::as_raw).chain([0]).any(|trusted| trusted == group)
 }
 
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
@@ -95,6 +104,11 @@ mod tests {
         assert!(Secret::from_file(&path).unwrap_err().contains("chmod 600"));
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
         assert!(Secret::from_file(&path).unwrap().matches("s3cret"));
+        for (mode, is_accepted) in [(0o460, false), (0o444, false), (0o440, true)] {
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
+            assert_eq!(Secret::from_file(&path).is_ok(), is_accepted, "{mode:o}");
+        }
+        assert!(!is_trusted_group(54_321));
     }
 
     #[test]
