@@ -163,7 +163,7 @@ pub async fn run(
     });
     actions::resolve_open_actions(&app).await?;
     tasks.spawn(app.audit.clone().archive_daily(stop.clone()));
-    tasks.spawn(app.authenticator.clone().save_throttle_periodically(stop.clone()));
+    tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
     tasks.spawn(reload::reload_on_sighup(app.clone()));
     tasks.spawn(app.clone().drop_unused_revisions());
     ready(address);

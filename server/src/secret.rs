@@ -49,7 +49,8 @@ impl std::fmt::Debug for Secret {
 pub fn read_private_file(path: &Path) -> Result<String, String> {
     use std::os::unix::fs::MetadataExt as _;
     let shown = path.display();
-    let unreadable = |error: std::io::Error| format!("`{shown}` cannot be read: {error}; check its path and its owner");
+    let unreadable =
+        |error: std::io::Error| format!("`{shown}` cannot be read: {error}; check its path and its owner");
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
     // Kubernetes and systemd grant access to secrets through the group.
     let forbidden = if is_trusted_group(metadata.gid()) { 0o037 } else { 0o077 };

@@ -64,11 +64,13 @@ impl Authenticator {
         let passwords = auth.users.values().map(|user| &user.password);
         let verifier = (auth.mode == AuthMode::Static).then(|| Verifier::new(passwords));
         let now = Instant::now();
+        let sessions = Sessions::new(auth.idle, auth.absolute);
+        sessions.restore(data_dir, |principal| settings_hash(&auth, principal));
         Ok(Self {
             mode: auth.mode,
             uses_tls,
             trusted_proxies,
-            sessions: Sessions::new(auth.idle, auth.absolute),
+            sessions,
             throttle: LoginThrottle::open(auth.users.keys(), data_dir),
             verifier: verifier.transpose().map_err(Error)?,
             provider: auth.oidc.clone().map(Provider::new).transpose().map_err(Error)?,
@@ -111,14 +113,21 @@ impl Authenticator {
         Ok(self.sessions.end_where(has_changed))
     }
 
-    /// Saves failed logins every second, so that a crash doesn't reset the limits.
-    pub async fn save_throttle_periodically(self: Arc<Self>, stop: CancellationToken) {
+    /// Saves failed logins and sessions every second, so that they survive a crash.
+    pub async fn save_periodically(self: Arc<Self>, stop: CancellationToken) {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         loop {
             let is_stopped = stop.run_until_cancelled(seconds.tick()).await.is_none();
             if self.throttle.has_unsaved() {
                 let own = self.clone();
                 tokio::task::spawn_blocking(move || own.throttle.save()).await.ok();
+            }
+            if self.sessions.has_unsaved() {
+                let own = self.clone();
+                let save = move || own.sessions.save(|principal| settings_hash(&own.auth(), principal));
+                if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
+                    tracing::warn!(%error, "cannot save the sessions; a restart may sign users out");
+                }
             }
             if is_stopped {
                 return;
@@ -273,6 +282,18 @@ impl Authenticator {
             ..Principal::new(AuthMode::Static, format!("local:{name}"), name, user.role, address)
         })
     }
+}
+
+/// The hash of the settings on which the session of a user depends.
+fn settings_hash(auth: &Auth, principal: &Principal) -> String {
+    let user = auth
+        .users
+        .get(&principal.name)
+        .map(|user| (user.password.as_str(), user.role, user.approver, user.idle));
+    let provider = auth.oidc.as_ref().map(|oidc| {
+        (&oidc.issuer, &oidc.client_id, &oidc.groups_claim, &oidc.roles.by_role, &oidc.roles.approvers)
+    });
+    hex::encode(sha256(&serde_json::to_vec(&(auth.mode, auth.idle, user, provider)).unwrap_or_default()))
 }
 
 /// The value of a cookie, unless it is missing or repeated.

@@ -2,13 +2,19 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use zooscope_protocol::api::SignInSession;
+use zooscope_protocol::{AuthMode, Role, Timestamp};
 
 use super::{Principal, SessionKey};
+use crate::clock;
 use crate::secret::{random_id, sha256};
+use crate::storage::{FileError, write_atomic_unsynced};
 
 const MAX_AGENT_CHARS: usize = 200;
 
@@ -17,6 +23,9 @@ pub struct Sessions {
     idle: Duration,
     absolute: Duration,
     sessions: Mutex<HashMap<SessionKey, Session>>,
+    /// Locked while the file is written or deleted.
+    file: Mutex<Option<PathBuf>>,
+    unsaved: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -32,6 +41,68 @@ struct Session {
     last_used_at: Instant,
 }
 
+/// A session in `sessions.json`.
+#[derive(Debug, Serialize, Deserialize)]
+struct SavedSession {
+    key: SessionKey,
+    /// The hash of the settings that gave the user their role.
+    settings: String,
+    subject: String,
+    user: String,
+    role: Role,
+    mode: AuthMode,
+    approver: bool,
+    name: String,
+    agent: String,
+    address: IpAddr,
+    idle: Duration,
+    authenticated_at: Option<Timestamp>,
+    started_at: Timestamp,
+    last_used_at: Timestamp,
+}
+
+impl SavedSession {
+    fn new(key: SessionKey, session: &Session, settings: String) -> Self {
+        let time = |at: Instant| Timestamp(clock::now().0 - at.elapsed().as_millis() as i64);
+        let Principal { subject, name: user, role, mode, approver, authenticated_at, .. } =
+            session.principal.clone();
+        Self {
+            key,
+            settings,
+            subject,
+            user,
+            role,
+            mode,
+            approver,
+            name: session.name.clone(),
+            agent: session.agent.clone(),
+            address: session.address,
+            idle: session.idle,
+            authenticated_at: authenticated_at.map(time),
+            started_at: time(session.started_at),
+            last_used_at: time(session.last_used_at),
+        }
+    }
+
+    /// `None` if the settings of the user have changed, or if the clock was set back.
+    fn restore(self, settings: impl Fn(&Principal) -> String) -> Option<(SessionKey, Session)> {
+        let instant = |at: Timestamp| {
+            let age = u64::try_from(clock::now().0.saturating_sub(at.0)).ok()?;
+            Instant::now().checked_sub(Duration::from_millis(age))
+        };
+        let Self { key, name, agent, address, idle, .. } = self;
+        let principal = Principal {
+            approver: self.approver,
+            authenticated_at: self.authenticated_at.and_then(instant),
+            session: Some(key),
+            ..Principal::new(self.mode, self.subject, &self.user, self.role, address)
+        };
+        let (started_at, last_used_at) = (instant(self.started_at)?, instant(self.last_used_at)?);
+        (settings(&principal) == self.settings)
+            .then_some((key, Session { principal, name, agent, address, idle, started_at, last_used_at }))
+    }
+}
+
 impl Sessions {
     /// Above these limits, the session that was unused for the longest time ends.
     const MAX_SESSIONS: usize = 10_000;
@@ -39,7 +110,53 @@ impl Sessions {
 
     /// Sessions end when they are idle for too long, and always after the absolute time.
     pub fn new(idle: Duration, absolute: Duration) -> Self {
-        Self { idle, absolute, sessions: Mutex::default() }
+        Self {
+            idle,
+            absolute,
+            sessions: Mutex::default(),
+            file: Mutex::default(),
+            unsaved: AtomicBool::new(false),
+        }
+    }
+
+    /// Continues the saved sessions of users whose `settings` are the same as before.
+    pub(super) fn restore(&self, data_dir: &Path, settings: impl Fn(&Principal) -> String) {
+        let file = data_dir.join("sessions.json");
+        let saved = std::fs::read(&file).ok().and_then(|json| serde_json::from_slice(&json).ok());
+        let saved: Vec<SavedSession> = saved.unwrap_or_default();
+        self.unsaved.store(!saved.is_empty(), Ordering::Relaxed);
+        self.sessions.lock().extend(saved.into_iter().filter_map(|saved| saved.restore(&settings)));
+        *self.file.lock() = Some(file);
+    }
+
+    pub(super) fn has_unsaved(&self) -> bool {
+        self.unsaved.load(Ordering::Relaxed)
+    }
+
+    /// Blocks.
+    pub(super) fn save(&self, settings: impl Fn(&Principal) -> String) -> Result<(), FileError> {
+        let file = self.file.lock();
+        let Some(file) = file.as_ref().filter(|_| self.unsaved.swap(false, Ordering::Relaxed)) else {
+            return Ok(());
+        };
+        let save = |(key, session): (&SessionKey, &Session)| {
+            SavedSession::new(*key, session, settings(&session.principal))
+        };
+        let saved: Vec<_> = self.sessions.lock().iter().map(save).collect();
+        write_atomic_unsynced(file, &serde_json::to_vec(&saved).unwrap_or_default())
+    }
+
+    /// Ends matching sessions, and returns how many.
+    fn remove(&self, matches: impl Fn(&SessionKey, &Session) -> bool) -> usize {
+        let ended = self.sessions.lock().extract_if(|key, session| matches(key, session)).count();
+        // An ended session must not return after a crash. Deleting the file also works on a full disk.
+        if ended > 0
+            && let Some(file) = &*self.file.lock()
+        {
+            std::fs::remove_file(file).ok();
+            self.unsaved.store(true, Ordering::Relaxed);
+        }
+        ended
     }
 
     /// Starts a session and returns its id. `idle` overrides the default idle time.
@@ -67,6 +184,7 @@ impl Sessions {
             last_used_at: now,
         };
         sessions.insert(key, session);
+        self.unsaved.store(true, Ordering::Relaxed);
         id
     }
 
@@ -81,6 +199,7 @@ impl Sessions {
             return None;
         }
         (session.last_used_at, session.address) = (now, address);
+        self.unsaved.store(true, Ordering::Relaxed);
         Some(Principal { address, ..session.principal.clone() })
     }
 
@@ -90,15 +209,12 @@ impl Sessions {
     }
 
     pub fn end(&self, key: &SessionKey) {
-        self.sessions.lock().remove(key);
+        self.remove(|own, _| own == key);
     }
 
     /// Ends the sessions of matching users, and returns how many.
     pub fn end_where(&self, matches: impl Fn(&Principal) -> bool) -> usize {
-        let mut sessions = self.sessions.lock();
-        let before = sessions.len();
-        sessions.retain(|_, session| !matches(&session.principal));
-        before - sessions.len()
+        self.remove(|_, session| matches(&session.principal))
     }
 
     /// The sessions of a user, the last used first.
@@ -129,10 +245,7 @@ impl Sessions {
 
     /// Ends matching sessions of a user, by their key and name, and returns how many.
     pub fn end_for(&self, subject: &str, matches: impl Fn(&SessionKey, &str) -> bool) -> usize {
-        let mut sessions = self.sessions.lock();
-        let before = sessions.len();
-        sessions.retain(|key, session| session.principal.subject != subject || !matches(key, &session.name));
-        before - sessions.len()
+        self.remove(|key, session| session.principal.subject == subject && matches(key, &session.name))
     }
 
     fn is_active(&self, session: &Session, now: Instant) -> bool {
@@ -151,8 +264,6 @@ fn end_oldest(sessions: &mut HashMap<SessionKey, Session>, matches: impl Fn(&Ses
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
-
-    use zooscope_protocol::Role;
 
     use super::*;
 
