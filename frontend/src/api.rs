@@ -19,7 +19,7 @@ use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Action, Declaration, Node, RefusalCode, Timestamp, ZnodePath};
 
 use crate::format::json_name;
-use crate::router::{encode, redirect_to_sign_in};
+use crate::router::{encode, redirect_to_sign_in, site_url};
 use crate::timeline::TimeRange;
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
@@ -86,11 +86,11 @@ pub(crate) async fn earlier_values(cluster: &str, path: &ZnodePath) -> Result<Ve
 }
 
 pub(crate) fn export_url(cluster: &str, path: &str) -> String {
-    format!("{}/export?path={}", cluster_url(cluster), encode(path, true))
+    site_url(&format!("{}/export?path={}", cluster_url(cluster), encode(path, true)))
 }
 
 pub(crate) fn node_data_url(cluster: &str, path: &str) -> String {
-    format!("{}/node/data?path={}", cluster_url(cluster), encode(path, true))
+    site_url(&format!("{}/node/data?path={}", cluster_url(cluster), encode(path, true)))
 }
 
 pub(crate) async fn search(
@@ -301,7 +301,7 @@ pub(crate) async fn audit_action(id: &str) -> Result<AuditAction> {
 }
 
 pub(crate) fn audit_export_url(format: &str, filters: &str) -> String {
-    format!("{AUDIT}/export?format={format}{filters}")
+    site_url(&format!("{AUDIT}/export?format={format}{filters}"))
 }
 
 const AUDIT: &str = "/api/v1/audit";
@@ -379,7 +379,7 @@ async fn fetch(method: &str, url: &str, body: Option<&str>, accept: &str) -> Res
         headers.set("content-type", "application/json")?;
     }
     options.set_headers(&headers);
-    let request = web_sys::Request::new_with_str_and_init(url, &options)?;
+    let request = web_sys::Request::new_with_str_and_init(&site_url(url), &options)?;
     let response = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;
     let response: web_sys::Response = response.dyn_into()?;
     let text = JsFuture::from(response.text()?).await?;

@@ -1,5 +1,6 @@
 //! The frame around every page, and the choice of the page.
 
+mod first_look;
 mod freeze;
 mod navigation;
 mod shortcuts;
@@ -10,6 +11,7 @@ mod user_menu;
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
+use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, freeze_dialog};
 use crate::app::navigation::Sidebar;
 use crate::app::time_bar::TimeBar;
@@ -19,7 +21,7 @@ use crate::components::{
     review_dialog, skeleton,
 };
 use crate::format::Level;
-use crate::router::{Page, Route, Router, SIGN_IN_PATH};
+use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
 use crate::state::{
     BulkJobs, Clock, ClusterState, ConnectionState, CurrentUser, History, Permissions, Reviews, Stream,
     Theme, Toasts, theme,
@@ -31,12 +33,21 @@ pub fn start() {
     if let Some(shell) = document().get_element_by_id("shell") {
         shell.remove();
     }
+    let base_path = document().document_element().and_then(|html| html.get_attribute("data-base-path"));
+    BASE_PATH.get_or_init(|| base_path.unwrap_or_default());
     // Navigating between the sign-in page and the others reloads the document.
-    if window().location().pathname().is_ok_and(|path| path == SIGN_IN_PATH) {
+    if is_at(SIGN_IN_PATH) {
         leptos::mount::mount_to_body(pages::sign_in::SignIn);
     } else {
         leptos::mount::mount_to_body(App);
     }
+}
+
+fn is_at(path: &str) -> bool {
+    window()
+        .location()
+        .pathname()
+        .is_ok_and(|current| current.trim_end_matches('/') == site_url(path).trim_end_matches('/'))
 }
 
 /// After a panic nothing is updated any more. Tell the user, because the page still looks alive.
@@ -105,7 +116,7 @@ fn App() -> impl IntoView {
         (None, Some((_, page))) => page_view(&page),
         (None, None) => match error.get() {
             Some(message) => error_state("Could not load the clusters", message),
-            None if window().location().pathname().is_ok_and(|path| path == "/") => skeleton(8),
+            None if is_at("/") => skeleton(8),
             None => empty_state(Icon::SEARCH, "Page not found", "There is no page at this address."),
         },
     };
@@ -120,7 +131,7 @@ fn App() -> impl IntoView {
             <Sidebar/>
             <TopBar shortcuts_open freeze_dialog_state/>
             <TimeBar/>
-            <FreezeBanner freeze_dialog_state/>
+            <div class="banners"><FirstLookBanner/> <FreezeBanner freeze_dialog_state/></div>
             <main class="main" id="main" tabindex="-1">{dynamic(content)}</main>
         </div>
         {dynamic(freeze_view)}
@@ -162,7 +173,7 @@ fn connect_or_redirect(router: Router, stream: Stream, error_message: RwSignal<O
         spawn_local(async move {
             match api::clusters().await {
                 Ok(names) => {
-                    let at_start = window().location().pathname().is_ok_and(|path| path == "/");
+                    let at_start = is_at("/");
                     if let Some(first) = names.first().filter(|_| at_start) {
                         router.replace(Route::new(first, Page::Overview));
                     }

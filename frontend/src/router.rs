@@ -4,6 +4,8 @@ mod declaration;
 #[cfg(target_arch = "wasm32")]
 mod navigation;
 
+use std::sync::OnceLock;
+
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::SignInError;
@@ -154,7 +156,7 @@ impl Route {
 
     /// `None` if there is no such page.
     pub fn parse(path: &str, query: &str) -> Option<Self> {
-        let mut segments = path.trim_matches('/').split('/');
+        let mut segments = path.strip_prefix(&site_url("/"))?.trim_matches('/').split('/');
         let (Some("c"), Some(cluster)) = (segments.next(), segments.next()) else { return None };
         let screen = segments.next().unwrap_or("overview");
         if cluster.is_empty() || segments.next().is_some() {
@@ -188,7 +190,7 @@ impl Route {
     }
 
     pub fn href(&self) -> String {
-        let mut text = format!("/c/{}/{}", encode(&self.cluster, false), self.page.segment());
+        let mut text = site_url(&format!("/c/{}/{}", encode(&self.cluster, false), self.page.segment()));
         let names = self.page.parameter();
         let rest = self.query.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         for (index, (key, value)) in names.into_iter().chain(rest).enumerate() {
@@ -240,6 +242,14 @@ impl Route {
     }
 }
 
+/// The server's `base_path`. It is set when the program starts.
+pub(crate) static BASE_PATH: OnceLock<String> = OnceLock::new();
+
+/// Prefixes a path of the console with the base path.
+pub fn site_url(path: &str) -> String {
+    format!("{}{path}", BASE_PATH.get().map_or("", String::as_str))
+}
+
 pub(crate) fn parse_query(query: &str) -> Vec<(String, String)> {
     let query = query.strip_prefix('?').unwrap_or(query);
     let parts = query.split('&').filter(|part| !part.is_empty());
@@ -265,8 +275,8 @@ pub fn decode(text: &str) -> String {
 /// The sign-in page returns to the page `back`.
 pub fn sign_in_url(back: Option<&str>) -> String {
     match back.filter(|back| back.len() <= MAX_BACK_LENGTH) {
-        Some(back) => format!("{SIGN_IN_PATH}?back={}", encode(back, true)),
-        None => SIGN_IN_PATH.to_owned(),
+        Some(back) => format!("{}?back={}", site_url(SIGN_IN_PATH), encode(back, true)),
+        None => site_url(SIGN_IN_PATH),
     }
 }
 
@@ -277,7 +287,7 @@ pub fn return_url(query: &str) -> String {
         let (path, query) = back.split_once('?').unwrap_or((&back, ""));
         Route::parse(path, query)
     });
-    route.map_or_else(|| "/".to_owned(), |route| route.href())
+    route.map_or_else(|| site_url("/"), |route| route.href())
 }
 
 /// The error of the identity provider's redirect.

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use crate::files;
 
-/// URLs of the written files by their source name.
+/// URLs of the written files, relative to their folder, by their source name.
 #[derive(Debug)]
 pub(crate) struct Assets {
     directory: PathBuf,
@@ -40,7 +40,7 @@ impl Assets {
             fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
         }
         fs::write(&path, content).with_context(|| format!("cannot write {}", path.display()))?;
-        if self.urls.insert(name.to_owned(), format!("/assets/{file}")).is_some() {
+        if self.urls.insert(name.to_owned(), file.to_owned()).is_some() {
             bail!("two assets are named {name}");
         }
         Ok(())

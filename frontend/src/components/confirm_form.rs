@@ -12,6 +12,7 @@ use crate::components::{
     button, dynamic, error_message, focus_field_on_mount, level_class, level_mark, prose,
 };
 use crate::format::Level;
+use crate::router::site_url;
 use crate::state::CurrentUser;
 use crate::{api, text};
 
@@ -280,7 +281,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
     .into_any()
 }
 
-const PROVIDER_URL: &str = "/oidc/start?again=true&back=/";
+const PROVIDER_URL: &str = "/oidc/start?again=true";
 
 /// The provider opens in a new tab, so that the dialog stays open.
 fn provider_form(done: impl Fn() + Copy + 'static) -> AnyView {
@@ -288,7 +289,7 @@ fn provider_form(done: impl Fn() + Copy + 'static) -> AnyView {
         <div class="step-up" data-testid="prove">
             <p class="soft">{text::STEP_UP_PROVIDER_BODY}</p>
             <div class="sheet-actions">
-                <a class="button solid" href=PROVIDER_URL target="_blank" rel="noopener">
+                <a class="button solid" href=site_url(PROVIDER_URL) target="_blank" rel="noopener">
                     "Open identity provider"
                 </a>
                 {button("prove-execute", "Continue", done)}

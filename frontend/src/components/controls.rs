@@ -7,7 +7,7 @@ use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 
 use crate::components::{Icon, dynamic, icon};
-use crate::router::{Router, UrlOption, encode};
+use crate::router::{Router, UrlOption, encode, site_url};
 use crate::text;
 
 /// Bound to a query parameter.
@@ -229,8 +229,12 @@ pub(crate) fn CopyButton(
 pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
     let origin = window().location().origin().unwrap_or_default();
     let cluster = expect_context::<Router>().route_untracked().map(|route| route.cluster).unwrap_or_default();
-    let node =
-        format!("{origin}/api/v1/clusters/{}/node?path={}", encode(&cluster, false), encode(path, true));
+    let node = format!(
+        "{origin}{}/{}/node?path={}",
+        site_url("/api/v1/clusters"),
+        encode(&cluster, false),
+        encode(path, true)
+    );
     let button = |name: &'static str, what: &'static str, value: String| {
         view! { <span class="copy-of">{name} <CopyButton value what/></span> }
     };

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use wasm_bindgen::{JsCast, JsValue};
 
-use crate::router::{Page, Route, SIGN_IN_PATH, sign_in_url};
+use crate::router::{Page, Route, SIGN_IN_PATH, sign_in_url, site_url};
 use crate::text;
 
 /// A value with its name in the URL and its label. The default has an empty name.
@@ -172,7 +172,7 @@ fn current_route() -> Option<Route> {
 pub(crate) fn redirect_to_sign_in() {
     let location = window().location();
     let (Ok(path), Ok(search)) = (location.pathname(), location.search()) else { return };
-    if path != SIGN_IN_PATH {
+    if path != site_url(SIGN_IN_PATH) {
         let back = Route::parse(&path, &search).map(|route| route.href());
         let _ = location.replace(&sign_in_url(back.as_deref()));
     }

@@ -19,7 +19,7 @@ use zooscope_protocol::{
     View,
 };
 
-use crate::router::encode;
+use crate::router::{encode, site_url};
 use crate::state::{Clock, ClusterState, Connection, ConnectionEvent, ConnectionState, browser_time_ms};
 
 #[derive(Clone, Copy)]
@@ -79,7 +79,8 @@ impl Stream {
         let location = window().location();
         let scheme = if location.protocol().is_ok_and(|scheme| scheme == "https:") { "wss" } else { "ws" };
         let host = location.host().unwrap_or_default();
-        let url = format!("{scheme}://{host}/api/v1/clusters/{}/stream", encode(cluster, false));
+        let url =
+            format!("{scheme}://{host}{}/{}/stream", site_url("/api/v1/clusters"), encode(cluster, false));
         let connection = Connection::open(url, self.connection, move |event| self.handle(event));
         self.inner.with_value(|inner| *inner.connection.borrow_mut() = Some(connection));
     }

@@ -1,0 +1,62 @@
+//! The banner for users with a one-time key, and the steps that enable actions.
+
+use leptos::prelude::*;
+use zooscope_protocol::AuthMode;
+
+use crate::components::{CopyButton, dialog_head, dynamic, modal};
+use crate::state::CurrentUser;
+
+#[component]
+pub(crate) fn FirstLookBanner() -> impl IntoView {
+    let user = expect_context::<CurrentUser>();
+    let has_key = Memo::new(move |_| user.with(|user| user.mode) == Some(AuthMode::Key));
+    let is_open = RwSignal::new(false);
+    let is_plain = window().location().protocol().is_ok_and(|protocol| protocol == "http:");
+    let banner = move || {
+        view! {
+            <section class="banner" aria-label="Access" data-testid="first-look">
+                <p class="grow">
+                    <span class="strong">{is_plain.then_some("This connection is not encrypted. ")}</span>
+                    "You have read-only access."
+                </p>
+                <button type="button" class="button small" data-testid="enable-actions" on:click=move |_| is_open.set(true)>
+                    "Enable actions…"
+                </button>
+            </section>
+            {dynamic(move || is_open.get().then(|| untrack(|| steps_dialog(is_open))))}
+        }
+    };
+    dynamic(move || has_key.get().then(banner))
+}
+
+fn steps_dialog(is_open: RwSignal<bool>) -> AnyView {
+    let close = move || is_open.set(false);
+    let host = window().location().hostname().unwrap_or_default();
+    let config = format!(
+        r#"allowed_hosts = ["{host}"]
+
+[tls]
+certificate = "/etc/zooscope/tls.crt"
+key = "/etc/zooscope/tls.key"
+
+[auth]
+mode = "static"
+
+[[auth.user]]
+name = "admin"
+role = "admin"
+password = "HASH"
+"#
+    );
+    let content = view! {
+        <div class="card sheet-form plain">
+            {dialog_head(view! { <h2>"Enable actions"</h2> }, close)}
+            <p class="soft">"To release locks and move items, the console needs a user and a TLS certificate."</p>
+            <p>"1. Run " <code>"zooscope hash-password"</code> " to get the HASH."</p>
+            <p>"2. Save these lines in a file with mode 600. " <CopyButton value=config.clone() what="configuration"/></p>
+            <pre class="config-lines" data-testid="config-lines">{config}</pre>
+            <p>"3. Restart the console with " <code>"--config FILE"</code> "."</p>
+        </div>
+    };
+    modal("ask", "Enable actions", "enable-actions-dialog", close, content)
+}
