@@ -53,6 +53,8 @@ pub struct AppState {
     pub metrics: Metrics,
     /// The server waits for these tasks when it stops.
     pub tasks: TaskTracker,
+    /// Cancelled shortly before `stop`, so that load balancers stop sending requests.
+    pub draining: CancellationToken,
     /// Cancelled when the server stops.
     pub stop: CancellationToken,
 }

@@ -29,7 +29,7 @@ pub use visibility::Visibility;
 /// An authenticated caller. Handlers take it from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
-    /// Never changes and is never reused: `loopback`, `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT` or `token:NAME`.
+    /// Never changes and is never reused: `loopback`, `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT`, `key:ID` or `token:NAME`.
     pub subject: String,
     /// The display name.
     pub name: String,

@@ -85,6 +85,9 @@ pub struct Config {
 #[serde(deny_unknown_fields, default)]
 struct File {
     listen: Option<String>,
+    ops_listen: Option<String>,
+    base_path: String,
+    drain_s: Option<u64>,
     allowed_hosts: Vec<String>,
     trusted_proxies: Vec<String>,
     tls: Option<Certificate>,
@@ -193,6 +196,7 @@ impl Config {
 
     /// The flags already contain the environment variables.
     fn merge(flags: &Flags, file: File) -> Result<Self, Error> {
+        let listen = Listen::parse(flags.listen.as_deref(), &file)?;
         let read_only = flags.read_only || file.read_only;
         let clusters = if flags.zookeeper.is_empty() {
             cluster::parse_clusters("cluster", file.cluster, read_only)?
@@ -202,10 +206,9 @@ impl Config {
         };
         file.limits.check()?;
         file.history.check()?;
-        let auth = file.auth.parse()?;
-        let listen = flags.listen.clone().or(file.listen);
-        let listen =
-            Listen::parse(listen.as_deref(), file.allowed_hosts, &file.trusted_proxies, file.tls, &auth)?;
+        let auth = file.auth.parse(listen.default_auth_mode())?;
+        listen.check(&auth)?;
+        listen.certificate.as_ref().map(Certificate::read).transpose()?;
         Ok(Self {
             policy: policy::parse_policy(file.policy, file.mask, auth.mode)?,
             listen,
@@ -233,12 +236,13 @@ impl Config {
         }
         let listen = &self.listen;
         let scheme = if listen.uses_https() { "https" } else { "http" };
-        match listen.allowed_hosts.first() {
+        let origin = match listen.allowed_hosts.first() {
             None => format!("{scheme}://{address}"),
             // The proxy has a port of its own.
             Some(host) if !listen.trusted_proxies.is_empty() => format!("{scheme}://{host}"),
             Some(host) => format!("{scheme}://{host}:{}", address.port()),
-        }
+        };
+        origin + &listen.base_path
     }
 }
 
@@ -290,7 +294,10 @@ mod tests {
             (flags(&["a=h:1", "a=h:2"]), "", "`a`"),
             (Flags::default(), "[[cluster]]\nname = 'a'\nzookeeper = ''", "cluster"),
             (Flags::default(), "listen = 'nowhere'", "listen"),
-            (Flags::default(), "listen = '0.0.0.0:9180'", "listen"),
+            (Flags::default(), "listen = '0.0.0.0:9180'\nauth.mode = 'none'", "listen"),
+            (Flags::default(), "base_path = '//evil.example'", "base_path"),
+            (Flags::default(), "base_path = 'zooscope'", "base_path"),
+            (Flags::default(), "ops_listen = '9181'", "ops_listen"),
             (Flags::default(), "lissten = '127.0.0.1:1'", "lissten"),
             (Flags::default(), "[limits]\njournal_events = 0", "limits.journal_events"),
             (Flags::default(), "[thresholds]\nheld_s = [60, 30, 600]", "thresholds.held_s"),

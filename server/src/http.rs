@@ -10,6 +10,7 @@ mod contention;
 mod download;
 mod export;
 mod extractors;
+mod first_look;
 mod health;
 mod history;
 mod incidents;
@@ -114,7 +115,8 @@ pub fn router(app: App) -> Router {
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT));
     let machines =
         Router::new().route("/metrics", get(health::metrics)).layer(from_fn(middleware::require_principal));
-    Router::new()
+    let base_path = app.config.listen.base_path.clone();
+    let router = Router::new()
         .nest("/api/v1", api)
         .merge(open)
         .merge(machines)
@@ -124,10 +126,21 @@ pub fn router(app: App) -> Router {
         .method_not_allowed_fallback(method_not_allowed)
         // `extractors::Body` has its own limit.
         .layer(DefaultBodyLimit::disable())
+        .layer(from_fn_with_state(app.clone(), first_look::require_key))
         .layer(from_fn_with_state(app.clone(), middleware::identify))
         .layer(from_fn_with_state(app.clone(), middleware::check_origin))
         .layer(CatchPanicLayer::custom(handle_panic))
         .layer(from_fn_with_state(app.clone(), middleware::add_headers))
+        .with_state(app);
+    if base_path.is_empty() { router } else { Router::new().nest_service(&base_path, router) }
+}
+
+/// The routes of `ops_listen`. Probes and Prometheus connect by IP address, so `Host` is not checked.
+pub fn ops_router(app: App) -> Router {
+    Router::new()
+        .route("/healthz", get(health::healthz))
+        .route("/readyz", get(health::readyz))
+        .route("/metrics", get(health::viewer_metrics))
         .with_state(app)
 }
 

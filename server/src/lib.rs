@@ -23,12 +23,12 @@ pub mod stream;
 pub mod telemetry;
 pub mod zookeeper;
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -36,13 +36,14 @@ use zooscope_protocol::AuthMode;
 
 use crate::actions::Actions;
 use crate::alerts::Alerts;
-use crate::app::{AppState, MirroredCluster};
+use crate::app::{App, AppState, MirroredCluster};
 use crate::audit::AuditLog;
+use crate::auth::authenticator::Cookies;
 use crate::auth::freeze::FreezeSwitch;
 use crate::auth::policy::RateLimit;
 use crate::auth::{Authenticator, Authorizer};
 use crate::config::Config;
-use crate::http::server::ConnectionLimits;
+use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
 use crate::recorder::{Monitor, Recorder};
 use crate::session_info::{Demand, SessionPoller};
@@ -56,12 +57,10 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Why the server did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("listen: cannot listen on `{address}`; is another console running there?")]
-    Bind {
-        address: SocketAddr,
-        #[source]
-        source: std::io::Error,
-    },
+    #[error(
+        "{key}: cannot listen on `{address}`: {cause}; choose another address, or stop the program that uses it"
+    )]
+    Bind { key: &'static str, address: SocketAddr, cause: std::io::Error },
     #[error(transparent)]
     DataDir(#[from] storage::Error),
     #[error("data_dir: cannot open the audit log")]
@@ -98,25 +97,87 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
     ))
 }
 
-/// Runs the server until `shutdown` completes. Calls `ready` when it listens.
-pub async fn run(
-    config: Config,
-    ready: impl FnOnce(SocketAddr),
-    shutdown: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), Error> {
+/// Runs the server until SIGINT or SIGTERM. Calls `ready` when it listens.
+pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result<(), Error> {
     let _lock = storage::lock_data_dir(&config.data_dir)?;
-    let address = config.listen.address;
-    let listener = TcpListener::bind(address).await.map_err(|source| Error::Bind { address, source })?;
-    let address = listener.local_addr().map_err(|source| Error::Bind { address, source })?;
+    let (listener, address) = bind("listen", config.listen.address).await?;
+    let ops_listener = match config.listen.ops_address {
+        Some(address) => Some(bind("ops_listen", address).await?.0),
+        None => None,
+    };
+    let certificate = config.listen.certificate.as_ref().map(config::Certificate::read).transpose()?;
+    let app = start(config, address).await?;
+    let (stop, tasks, limits) = (&app.stop, &app.tasks, || ConnectionLimits::new(&app.config));
+    tasks.spawn(reload::reload_on_sighup(app.clone()));
+    tokio::spawn(stop_on_signal(app.clone()));
+    if let Some(listener) = ops_listener {
+        tasks.spawn(serve(listener, None, http::ops_router(app.clone()), limits(), stop.clone()));
+    }
+    ready(&app, address);
+    let tls = certificate.map(TlsAcceptor::from);
+    let serving = serve(listener, tls, http::router(app.clone()), limits(), stop.clone());
+    tokio::select! {
+        () = serving => {}
+        () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
+    }
+    shut_down(&app).await;
+    Ok(())
+}
+
+async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
+    let failed = |cause| Error::Bind { key, address, cause };
+    let listener = TcpListener::bind(address).await.map_err(failed)?;
+    let address = listener.local_addr().map_err(failed)?;
+    Ok((listener, address))
+}
+
+async fn stop_on_signal(app: App) {
+    let drain = async {
+        terminated().await;
+        app.draining.cancel();
+        tokio::time::sleep(app.config.listen.drain).await;
+    };
+    tokio::select! {
+        _ = tokio::signal::ctrl_c() => {}
+        () = drain => {}
+    }
+    app.stop.cancel();
+}
+
+/// Waits for SIGINT or SIGTERM.
+pub async fn interrupted() {
+    tokio::select! {
+        _ = tokio::signal::ctrl_c() => {}
+        () = terminated() => {}
+    }
+}
+
+async fn terminated() {
+    match signal(SignalKind::terminate()) {
+        Ok(mut signal) => drop(signal.recv().await),
+        Err(_) => std::future::pending().await,
+    }
+}
+
+/// Stops the tasks of the console and waits for them.
+pub async fn shut_down(app: &App) {
+    app.stop.cancel();
+    app.tasks.close();
+    if tokio::time::timeout(SHUTDOWN_TIMEOUT, app.tasks.wait()).await.is_err() {
+        tracing::warn!("some tasks did not stop in time");
+    }
+}
+
+/// Opens the data folder and starts the mirrors, without a listener. Alerts link to `address`.
+pub async fn start(config: Config, address: SocketAddr) -> Result<App, Error> {
     let stop = CancellationToken::new();
     let tasks = TaskTracker::new();
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
     let authorizer = Arc::new(authorizer(&config)?);
-    let (secure, trusted) = (config.listen.uses_https(), config.listen.trusted_proxies.clone());
-    let authenticator = Arc::new(Authenticator::new(config.auth.clone(), secure, trusted, &config.data_dir)?);
-    let certificate = config.listen.certificate.as_ref().map(config::Certificate::read).transpose()?;
-    let tls = certificate.map(TlsAcceptor::from);
-    let limits = ConnectionLimits::new(&config);
+    let cookies = Cookies { secure: config.listen.uses_https(), base_path: config.listen.base_path.clone() };
+    let trusted = config.listen.trusted_proxies.clone();
+    let authenticator =
+        Arc::new(Authenticator::new(config.auth.clone(), cookies, trusted, &config.data_dir)?);
     let mut recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
     let (public_url, alert_counts) = (config.public_url(address), metrics.alerts.clone());
@@ -159,29 +220,12 @@ pub async fn run(
         view_cache: stream::ViewCache::default(),
         metrics,
         tasks: tasks.clone(),
+        draining: stop.child_token(),
         stop: stop.clone(),
     });
     actions::resolve_open_actions(&app).await?;
     tasks.spawn(app.audit.clone().archive_daily(stop.clone()));
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
-    tasks.spawn(reload::reload_on_sighup(app.clone()));
     tasks.spawn(app.clone().drop_unused_revisions());
-    ready(address);
-    let stopping = stop.clone();
-    let router = http::router(app);
-    let serving = http::server::serve(listener, tls, router, limits, stop.clone());
-    tokio::spawn(async move {
-        shutdown.await;
-        stopping.cancel();
-    });
-    tokio::select! {
-        () = serving => {}
-        () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
-    }
-    stop.cancel();
-    tasks.close();
-    if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait()).await.is_err() {
-        tracing::warn!("some tasks did not stop in time");
-    }
-    Ok(())
+    Ok(app)
 }

@@ -20,7 +20,7 @@ pub enum Error {
         "data_dir: another console is running on `{0}`; stop it, or start this one with another --data-dir"
     )]
     InUse(PathBuf),
-    #[error(transparent)]
+    #[error("data_dir: choose a folder that this user can write to")]
     File(#[from] FileError),
 }
 

@@ -30,6 +30,8 @@ pub enum AuthMode {
     Oidc,
     /// With a bearer token.
     Token,
+    /// With the one-time key that the console prints.
+    Key,
 }
 
 /// Why signing in with an OpenID provider failed: `?why=` of the sign-in page.

@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, AsHeaderName, COOKIE};
+use axum::http::{HeaderMap, HeaderValue};
 use ipnet::IpNet;
 use parking_lot::RwLock;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
-use zooscope_protocol::auth::AuthMode;
+use zooscope_protocol::auth::{AuthMode, Role};
 use zooscope_protocol::{Refusal, RefusalCode};
 
 use super::oidc::Provider;
@@ -21,13 +22,12 @@ use super::settings::{Auth, contains_address};
 use super::throttle::LoginThrottle;
 use super::{Principal, proxy};
 use crate::clock;
-use crate::secret::sha256;
+use crate::secret::{Secret, random_id, sha256};
 
 #[derive(Debug)]
 pub struct Authenticator {
     pub mode: AuthMode,
-    /// Whether browsers reach the console by TLS, its own or a trusted proxy's.
-    pub uses_tls: bool,
+    pub cookies: Cookies,
     pub sessions: Sessions,
     /// For the mode `oidc`.
     pub provider: Option<Provider>,
@@ -36,6 +36,43 @@ pub struct Authenticator {
     throttle: LoginThrottle,
     /// For the mode `static`.
     verifier: Option<Verifier>,
+    /// For the mode `key`.
+    one_time_key: watch::Sender<Secret>,
+}
+
+/// The names and the scope of the console's cookies.
+#[derive(Debug, Default)]
+pub struct Cookies {
+    /// Whether browsers reach the console by TLS, its own or a trusted proxy's.
+    pub secure: bool,
+    pub base_path: String,
+}
+
+impl Cookies {
+    pub fn session_name(&self) -> String {
+        match (self.secure, self.base_path.is_empty()) {
+            (false, _) => "zooscope",
+            (true, true) => "__Host-zooscope",
+            // Browsers accept `__Host-` only for the path `/`.
+            (true, false) => "__Secure-zooscope",
+        }
+        .to_owned()
+    }
+
+    /// The cookie that ties a login at the provider to the browser that started it.
+    pub fn oidc_name(&self) -> String {
+        self.session_name() + "-oidc"
+    }
+
+    /// The value of `Set-Cookie`.
+    pub fn header(&self, name: &str, value: &str, same_site: &str, max_age: Option<u32>) -> HeaderValue {
+        let path = if self.base_path.is_empty() { "/" } else { &self.base_path };
+        let secure = if self.secure { "; Secure" } else { "" };
+        let max_age = max_age.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();
+        let text = format!("{name}={value}; Path={path}; HttpOnly; SameSite={same_site}{secure}{max_age}");
+        // Names and values are letters and digits, so this cannot fail.
+        HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static(""))
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -57,7 +94,7 @@ impl Authenticator {
 
     pub fn new(
         auth: Auth,
-        uses_tls: bool,
+        cookies: Cookies,
         trusted_proxies: Vec<IpNet>,
         data_dir: &Path,
     ) -> Result<Self, Error> {
@@ -68,7 +105,8 @@ impl Authenticator {
         sessions.restore(data_dir, |principal| settings_hash(&auth, principal));
         Ok(Self {
             mode: auth.mode,
-            uses_tls,
+            cookies,
+            one_time_key: watch::Sender::new(Secret::new(random_id())),
             trusted_proxies,
             sessions,
             throttle: LoginThrottle::open(auth.users.keys(), data_dir),
@@ -155,8 +193,22 @@ impl Authenticator {
         None
     }
 
-    pub fn session_cookie_name(&self) -> &'static str {
-        if self.uses_tls { "__Host-zooscope" } else { "zooscope" }
+    /// The valid one-time key, and each later one.
+    pub fn one_time_keys(&self) -> watch::Receiver<Secret> {
+        self.one_time_key.subscribe()
+    }
+
+    /// Checks a one-time key, and replaces it with a new one.
+    pub fn redeem_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
+        let is_valid = self.one_time_key.send_if_modified(|valid| {
+            let is_valid = self.mode == AuthMode::Key && valid.matches(key);
+            if is_valid {
+                *valid = Secret::new(random_id());
+            }
+            is_valid
+        });
+        let subject = format!("key:{}", &random_id()[..16]);
+        is_valid.then(|| Principal::new(AuthMode::Key, subject, "guest", Role::Viewer, address))
     }
 
     pub fn is_trusted_proxy(&self, peer: IpAddr) -> bool {
@@ -180,7 +232,7 @@ impl Authenticator {
     /// Authenticates a request. `None` if it has no credentials.
     pub fn authenticate(&self, headers: &HeaderMap, peer: IpAddr) -> Result<Option<Principal>, Refusal> {
         let address = self.client_address(headers, peer);
-        let session = cookie_value(headers, self.session_cookie_name());
+        let session = cookie_value(headers, &self.cookies.session_name());
         if self.mode != AuthMode::None && headers.contains_key(AUTHORIZATION) {
             if session.is_some() {
                 let detail = "send either a token or a session cookie, not both";
@@ -192,7 +244,9 @@ impl Authenticator {
         let auth = self.auth();
         Ok(match self.mode {
             AuthMode::None => Some(Principal::loopback(address, auth.loopback_role)),
-            AuthMode::Static | AuthMode::Oidc => session.and_then(|id| self.sessions.find(id, address)),
+            AuthMode::Static | AuthMode::Oidc | AuthMode::Key => {
+                session.and_then(|id| self.sessions.find(id, address))
+            }
             AuthMode::Proxy => {
                 let principal =
                     auth.proxy.as_ref().map(|config| proxy::authenticate(config, headers, peer, address));
@@ -232,6 +286,7 @@ impl Authenticator {
     pub fn has_current_role(&self, principal: &Principal) -> bool {
         let config = self.config.read();
         match principal.mode {
+            AuthMode::Key => true,
             AuthMode::None => config.auth.loopback_role == principal.role,
             AuthMode::Static => {
                 config.auth.users.get(&principal.name).is_some_and(|user| user.role == principal.role)

@@ -91,20 +91,23 @@ impl AuthTable {
         Ok(text.map_err(|why| Error::value("auth.users_file", why))?.unwrap_or_default())
     }
 
-    pub(super) fn parse(self) -> Result<Auth, Error> {
-        let mode = match self.mode.as_deref().unwrap_or("none") {
-            "none" => AuthMode::None,
-            "static" => AuthMode::Static,
-            "proxy" => AuthMode::Proxy,
-            "oidc" => AuthMode::Oidc,
-            other => {
-                let why = format!("`{other}` is not valid; use none, static, proxy or oidc");
+    pub(super) fn parse(self, default_mode: AuthMode) -> Result<Auth, Error> {
+        let mode = match self.mode.as_deref() {
+            None => default_mode,
+            Some("none") => AuthMode::None,
+            Some("key") => AuthMode::Key,
+            Some("static") => AuthMode::Static,
+            Some("proxy") => AuthMode::Proxy,
+            Some("oidc") => AuthMode::Oidc,
+            Some(other) => {
+                let why = format!("`{other}` is not valid; use none, key, static, proxy or oidc");
                 return invalid("auth.mode", why);
             }
         };
         let absolute =
             session_lifetime("auth.absolute", self.absolute.as_deref(), DEFAULT_ABSOLUTE, MAX_ABSOLUTE)?;
-        let idle = session_lifetime("auth.idle", self.idle.as_deref(), DEFAULT_IDLE.min(absolute), absolute)?;
+        let default_idle = if mode == AuthMode::Key { absolute } else { DEFAULT_IDLE.min(absolute) };
+        let idle = session_lifetime("auth.idle", self.idle.as_deref(), default_idle, absolute)?;
         let users = self.parse_users(absolute)?;
         let tokens = parse_tokens(self.token)?;
         for (key, is_set, needed_in) in [
@@ -124,8 +127,8 @@ impl AuthTable {
             let why = format!("is not used while `auth.mode` is {mode}; remove it");
             return invalid("auth.loopback_role", why);
         }
-        if mode == AuthMode::None && !tokens.is_empty() {
-            return invalid("auth.token", "is not used while `auth.mode` is none; remove it");
+        if matches!(mode, AuthMode::None | AuthMode::Key) && !tokens.is_empty() {
+            return invalid("auth.token", format!("is not used while `auth.mode` is {mode}; remove it"));
         }
         Ok(Auth {
             mode,

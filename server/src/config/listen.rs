@@ -1,8 +1,9 @@
-//! Reads where the console listens: `listen`, `allowed_hosts`, `trusted_proxies` and `[tls]`.
+//! Reads where the console listens: `listen`, `ops_listen`, `base_path`, `drain_s`, `allowed_hosts`, `trusted_proxies` and `[tls]`.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ipnet::IpNet;
 use serde::Deserialize;
@@ -12,7 +13,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zooscope_protocol::auth::AuthMode;
 
 use super::auth::parse_networks;
-use super::{Error, invalid};
+use super::{Error, File, invalid};
 use crate::auth::settings::Auth;
 use crate::secret::read_private_file;
 
@@ -20,6 +21,12 @@ use crate::secret::read_private_file;
 pub struct Listen {
     /// With port 0, the operating system chooses one.
     pub address: SocketAddr,
+    /// Serves only health checks and metrics.
+    pub ops_address: Option<SocketAddr>,
+    /// Empty, or a path such as `/zooscope`.
+    pub base_path: String,
+    /// How long the console still serves after SIGTERM.
+    pub drain: Duration,
     /// Host names that requests can use, in addition to those of loopback.
     pub allowed_hosts: Vec<String>,
     /// Reverse proxies that terminate TLS and whose `X-Forwarded-For` is trusted.
@@ -74,37 +81,51 @@ impl Listen {
         self.has_certificate() || !self.trusted_proxies.is_empty()
     }
 
-    pub(super) fn parse(
-        address: Option<&str>,
-        allowed_hosts: Vec<String>,
-        trusted_proxies: &[String],
-        certificate: Option<Certificate>,
-        auth: &Auth,
-    ) -> Result<Self, Error> {
-        let address = match address {
-            None => SocketAddr::from((Ipv4Addr::LOCALHOST, 9180)),
-            Some(text) => text.parse::<SocketAddr>().map_err(|_| {
-                Error::value(
-                    "listen",
-                    format!("`{text}` is not valid; write IP:PORT, such as 127.0.0.1:9180"),
-                )
-            })?,
-        };
+    pub(super) fn parse(flag: Option<&str>, file: &File) -> Result<Self, Error> {
+        const MAX_DRAIN_SECONDS: u64 = 60;
+        let address = parse_address("listen", flag.or(file.listen.as_deref()).unwrap_or("127.0.0.1:9180"))?;
+        let drain = file.drain_s.unwrap_or(1);
+        if drain > MAX_DRAIN_SECONDS {
+            return invalid("drain_s", format!("must be at most {MAX_DRAIN_SECONDS}"));
+        }
         let is_invalid = |host: &&String| host.is_empty() || host.contains(['/', ':', ' ']);
-        if let Some(host) = allowed_hosts.iter().find(is_invalid) {
+        if let Some(host) = file.allowed_hosts.iter().find(is_invalid) {
             return invalid("allowed_hosts", format!("`{host}` is not a host name"));
         }
-        let trusted_proxies = parse_networks("trusted_proxies", trusted_proxies)?;
-        let listen = Self { address, allowed_hosts, trusted_proxies, certificate };
-        listen.check(auth)?;
-        if let Some(certificate) = &listen.certificate {
-            certificate.read()?;
-        }
-        Ok(listen)
+        Ok(Self {
+            address,
+            ops_address: file
+                .ops_listen
+                .as_deref()
+                .map(|text| parse_address("ops_listen", text))
+                .transpose()?,
+            base_path: parse_base_path(&file.base_path)?,
+            drain: Duration::from_secs(drain),
+            allowed_hosts: file.allowed_hosts.clone(),
+            trusted_proxies: parse_networks("trusted_proxies", &file.trusted_proxies)?,
+            certificate: file.tls.clone(),
+        })
     }
 
-    fn check(&self, auth: &Auth) -> Result<(), Error> {
+    /// The mode if `auth.mode` is not set.
+    pub(super) fn default_auth_mode(&self) -> AuthMode {
+        if self.is_reachable_remotely() && self.trusted_proxies.is_empty() {
+            AuthMode::Key
+        } else {
+            AuthMode::None
+        }
+    }
+
+    /// The URL of the console at this host and port, without a proxy.
+    pub fn url(&self, authority: impl std::fmt::Display) -> String {
+        format!("{}://{authority}{}", if self.has_certificate() { "https" } else { "http" }, self.base_path)
+    }
+
+    pub(super) fn check(&self, auth: &Auth) -> Result<(), Error> {
         let address = self.address;
+        if auth.mode == AuthMode::Key {
+            return Ok(());
+        }
         if self.is_reachable_remotely() && auth.mode == AuthMode::None {
             let why = format!(
                 "other machines can reach `{address}`, but nobody has to sign in; set `auth.mode`, or listen on 127.0.0.1 or [::1] and \
@@ -123,6 +144,10 @@ impl Listen {
             let why = "through a proxy, everybody can reach the console, but nobody has to sign in; set `auth.mode`";
             return invalid("trusted_proxies", why);
         }
+        let callback = format!("{}/oidc/callback", self.base_path);
+        if auth.oidc.as_ref().is_some_and(|oidc| !oidc.redirect_url.ends_with(&callback)) {
+            return invalid("auth.oidc.redirect_url", format!("must end in {callback}"));
+        }
         if let Some(proxy) = &auth.proxy {
             let is_trusted =
                 |network: &IpNet| self.trusted_proxies.iter().any(|trusted| trusted.contains(network));
@@ -136,4 +161,24 @@ impl Listen {
         }
         Ok(())
     }
+}
+
+fn parse_address(key: &str, text: &str) -> Result<SocketAddr, Error> {
+    text.parse()
+        .or_else(|_| invalid(key, format!("`{text}` is not valid; write IP:PORT, such as 127.0.0.1:9180")))
+}
+
+/// The result is safe in HTML, cookies and routes without escaping.
+fn parse_base_path(text: &str) -> Result<String, Error> {
+    let path = text.strip_suffix('/').unwrap_or(text);
+    let is_plain = |segment: &str| {
+        !segment.is_empty() && segment.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
+    };
+    if path.is_empty() || path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(is_plain)) {
+        return Ok(path.to_owned());
+    }
+    invalid(
+        "base_path",
+        format!("`{text}` is not valid; write a path of letters, digits, '-' and '_', such as /zooscope"),
+    )
 }

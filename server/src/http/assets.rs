@@ -4,9 +4,12 @@
 use std::borrow::Cow;
 
 use axum::body::Bytes;
+use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{Html, IntoResponse, Response};
 use rust_embed::RustEmbed;
+
+use crate::app::App;
 
 /// The output of `make site`.
 #[derive(RustEmbed)]
@@ -19,13 +22,20 @@ const NO_SITE: &str = "<!doctype html><title>Zooscope</title><p>This build does 
      the server again. The API works: <a href=\"/api/v1/clusters\">/api/v1/clusters</a>.";
 
 /// Serves a file, or the page for all paths that its router handles.
-pub(super) async fn asset(uri: Uri, headers: HeaderMap) -> Response {
+pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) -> Response {
     let path = uri.path().trim_start_matches('/');
     let is_page = path.is_empty() || path == PAGE || path == "login" || path.starts_with("c/");
     if is_page {
-        return file(PAGE, &headers).unwrap_or_else(|| Html(NO_SITE).into_response());
+        return ([(header::CACHE_CONTROL, "no-cache")], Html(page(&app.config.listen.base_path)))
+            .into_response();
     }
     file(path, &headers).unwrap_or_else(|| (StatusCode::NOT_FOUND, "Page not found.").into_response())
+}
+
+/// The other files refer to each other by relative URLs.
+fn page(base_path: &str) -> String {
+    let Some(page) = Site::get(PAGE) else { return NO_SITE.to_owned() };
+    String::from_utf8_lossy(&page.data).replace("%BASE_PATH%", base_path)
 }
 
 fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
@@ -34,7 +44,6 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     }
     let original = Site::get(path)?;
     let etag = format!("\"{}\"", hex::encode(&original.metadata.sha256_hash()[..16]));
-    let cache = if path == PAGE { "no-cache" } else { "public, max-age=31536000, immutable" };
     let cached = headers.get(header::IF_NONE_MATCH).is_some_and(|known| known == etag.as_str());
     let mut response = if cached {
         StatusCode::NOT_MODIFIED.into_response()
@@ -52,7 +61,7 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
         response
     };
     let headers = response.headers_mut();
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(cache));
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=31536000, immutable"));
     headers.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
     if let Ok(etag) = HeaderValue::from_str(&etag) {
         headers.insert(header::ETAG, etag);

@@ -1,9 +1,12 @@
 //! Probes, metrics and the signed-in user.
 
+use std::net::SocketAddr;
+
 use axum::Json;
-use axum::extract::State;
-use axum::http::{HeaderMap, header};
+use axum::extract::{ConnectInfo, State};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use zooscope_protocol::Role;
 use zooscope_protocol::api::UserBody;
 
 use super::Problem;
@@ -17,13 +20,28 @@ pub(super) async fn healthz() -> &'static str {
 }
 
 /// The console is ready as soon as it answers, because it also works while clusters are down.
-pub(super) async fn readyz(State(app): State<App>) -> String {
-    readiness(app.clusters.iter().map(|cluster| (&*cluster.config.name, cluster.stats().is_connected)))
+pub(super) async fn readyz(State(app): State<App>) -> (StatusCode, String) {
+    if app.draining.is_cancelled() {
+        return (StatusCode::SERVICE_UNAVAILABLE, "stopping\n".to_owned());
+    }
+    (
+        StatusCode::OK,
+        readiness(app.clusters.iter().map(|cluster| (&*cluster.config.name, cluster.stats().is_connected))),
+    )
 }
 
 fn readiness<'a>(clusters: impl Iterator<Item = (&'a str, bool)>) -> String {
     let disconnected = clusters.filter(|(_, is_connected)| !is_connected);
     disconnected.fold("ready\n".to_owned(), |body, (name, _)| format!("{body}not connected: {name}\n"))
+}
+
+/// The metrics on `ops_listen`, where nobody signs in.
+pub(super) async fn viewer_metrics(
+    app: State<App>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
+) -> Response {
+    metrics(app, Principal::loopback(peer.ip(), Role::Viewer), headers).await
 }
 
 pub(super) async fn metrics(State(app): State<App>, principal: Principal, headers: HeaderMap) -> Response {

@@ -27,7 +27,7 @@ const OIDC_START: &str = "/oidc/start";
 /// How users sign in here. The answer is public, so it names no versions or accounts.
 pub(super) async fn method(State(app): State<App>) -> Json<LoginMethod> {
     let mode = app.authenticator.mode;
-    Json(LoginMethod { mode, start: (mode == AuthMode::Oidc).then(|| OIDC_START.to_owned()) })
+    Json(LoginMethod { mode, start: (mode == AuthMode::Oidc).then(|| own_path(&app, OIDC_START)) })
 }
 
 /// Signs in with a password.
@@ -72,7 +72,7 @@ async fn start_session(app: &App, headers: &HeaderMap, principal: Principal) -> 
 /// Replaces the browser's session with a new one. Returns its cookie and its principal, or `None` if the configuration was reloaded in the
 /// meantime.
 fn create_session(app: &App, headers: &HeaderMap, principal: Principal) -> Option<(HeaderValue, Principal)> {
-    let (name, address) = (app.authenticator.session_cookie_name(), principal.address);
+    let (name, address) = (&app.authenticator.cookies.session_name(), principal.address);
     let sessions = &app.authenticator.sessions;
     let previous = authenticator::cookie_value(headers, name).and_then(|id| sessions.find(id, address));
     let agent = headers.get(header::USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
@@ -81,15 +81,26 @@ fn create_session(app: &App, headers: &HeaderMap, principal: Principal) -> Optio
     if let Some(key) = previous.and_then(|previous| previous.session) {
         sessions.end(&key);
     }
-    Some((cookie(app, name, &id, "Strict", None), principal))
+    // The link with the key may be opened from another site, such as a log viewer.
+    let same_site = if principal.mode == AuthMode::Key { "Lax" } else { "Strict" };
+    Some((app.authenticator.cookies.header(name, &id, same_site, None), principal))
 }
 
-fn cookie(app: &App, name: &str, value: &str, same_site: &str, max_age: Option<u32>) -> HeaderValue {
-    let secure = if app.authenticator.uses_tls { "; Secure" } else { "" };
-    let max_age = max_age.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();
-    let text = format!("{name}={value}; Path=/; HttpOnly; SameSite={same_site}{secure}{max_age}");
-    // Names and values are letters and digits, so this cannot fail.
-    HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static(""))
+/// Exchanges a one-time key for a session. `None` if the key is not valid.
+pub(super) async fn sign_in_with_key(
+    app: &App,
+    headers: &HeaderMap,
+    key: &str,
+    address: IpAddr,
+) -> Option<Response> {
+    let principal = app.authenticator.redeem_key(key, address)?;
+    record_login(app, &principal).await;
+    let (cookie, _) = create_session(app, headers, principal)?;
+    Some(([(header::SET_COOKIE, cookie)], Redirect::to(&own_path(app, "/"))).into_response())
+}
+
+fn own_path(app: &App, path: &str) -> String {
+    format!("{}{path}", app.config.listen.base_path)
 }
 
 /// Signs out. Streams of the session end within a second.
@@ -102,7 +113,8 @@ pub(super) async fn sign_out(
         tracing::info!(subject, "user signed out");
         app.audit.record_event(principal, "login", "signed out".to_owned()).await.ok();
     }
-    let expired = cookie(&app, app.authenticator.session_cookie_name(), "", "Strict", Some(0));
+    let expired =
+        app.authenticator.cookies.header(&app.authenticator.cookies.session_name(), "", "Strict", Some(0));
     (StatusCode::NO_CONTENT, [(header::SET_COOKIE, expired)]).into_response()
 }
 
@@ -137,11 +149,6 @@ fn oidc_provider(app: &App) -> Result<&Provider, Problem> {
     app.authenticator.provider.as_ref().ok_or_else(no_provider)
 }
 
-/// The cookie that ties a login at the provider to the browser that started it.
-fn oidc_cookie_name(app: &App) -> &'static str {
-    if app.authenticator.uses_tls { "__Host-zooscope-oidc" } else { "zooscope-oidc" }
-}
-
 /// `?back=&again=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -159,16 +166,21 @@ pub(super) async fn oidc_start(
 ) -> Result<Response, Problem> {
     let provider = oidc_provider(&app)?;
     let Ok(step_up_subject) = again.then(|| principal.map(|principal| principal.subject)).transpose() else {
-        return Ok(redirect_to_login(SignInError::Ended));
+        return Ok(redirect_to_login(&app, SignInError::Ended));
     };
-    let back = back.unwrap_or_else(|| "/".to_owned());
+    let back = back.unwrap_or_else(|| own_path(&app, "/"));
     if !is_local_path(&back) {
         let detail = "`back` must be a page of this console, for example /c/prod/locks";
         return Err(Problem::new(RefusalCode::BadRequest, detail));
     }
     Ok(match provider.start_login(back, step_up_subject, address).await {
         Ok(start) => {
-            let cookie = cookie(&app, oidc_cookie_name(&app), &start.cookie, "Lax", Some(600));
+            let cookie = app.authenticator.cookies.header(
+                &app.authenticator.cookies.oidc_name(),
+                &start.cookie,
+                "Lax",
+                Some(600),
+            );
             ([(header::SET_COOKIE, cookie)], Redirect::to(&start.url)).into_response()
         }
         Err(error) => reject_login(&app, address, &error).await,
@@ -183,16 +195,17 @@ pub(super) async fn oidc_callback(
     Query(callback): Query<Callback>,
 ) -> Result<Response, Problem> {
     let provider = oidc_provider(&app)?;
-    let own_cookie = authenticator::cookie_value(&headers, oidc_cookie_name(&app));
+    let own_cookie = authenticator::cookie_value(&headers, &app.authenticator.cookies.oidc_name());
     let (principal, back) = match provider.finish_login(callback, own_cookie, address).await {
         Ok(login) => login,
         Err(error) => return Ok(reject_login(&app, address, &error).await),
     };
     record_login(&app, &principal).await;
     let Some((session, _)) = create_session(&app, &headers, principal) else {
-        return Ok(redirect_to_login(SignInError::Ended));
+        return Ok(redirect_to_login(&app, SignInError::Ended));
     };
-    let expired = cookie(&app, oidc_cookie_name(&app), "", "Lax", Some(0));
+    let expired =
+        app.authenticator.cookies.header(&app.authenticator.cookies.oidc_name(), "", "Lax", Some(0));
     let cookies = AppendHeaders([(header::SET_COOKIE, session), (header::SET_COOKIE, expired)]);
     Ok((cookies, Redirect::to(&back)).into_response())
 }
@@ -247,17 +260,20 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
     tracing::warn!(%address, error = %error_chain(error), "login failed");
     let author = Author::unauthenticated("unknown", address);
     app.audit.record_denial(author, "login", None, None, error.to_string()).await;
-    redirect_to_login(match error {
-        Error::Provider(_) => SignInError::Unreachable,
-        Error::Busy => SignInError::Busy,
-        Error::Mismatch(_) => SignInError::UnknownAttempt,
-        Error::Refused(_) | Error::Token(_) => SignInError::Refused,
-        Error::NoRole(_) => SignInError::NoRole,
-    })
+    redirect_to_login(
+        app,
+        match error {
+            Error::Provider(_) => SignInError::Unreachable,
+            Error::Busy => SignInError::Busy,
+            Error::Mismatch(_) => SignInError::UnknownAttempt,
+            Error::Refused(_) | Error::Token(_) => SignInError::Refused,
+            Error::NoRole(_) => SignInError::NoRole,
+        },
+    )
 }
 
-fn redirect_to_login(error: SignInError) -> Response {
-    Redirect::to(&format!("/login?why={}", error.name())).into_response()
+fn redirect_to_login(app: &App, error: SignInError) -> Response {
+    Redirect::to(&own_path(app, &format!("/login?why={}", error.name()))).into_response()
 }
 
 /// The caller's sign-in sessions, the last used first. Empty if each request is authenticated by itself.

@@ -8,7 +8,7 @@ use axum::http::Method;
 use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use zooscope_protocol::{Refusal, RefusalCode, api};
+use zooscope_protocol::{AuthMode, Refusal, RefusalCode, api};
 
 use super::Problem;
 use crate::app::App;
@@ -43,7 +43,7 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
     let peer = peer.ip().to_canonical();
     let (listen, authenticator) = (&app.config.listen, &app.authenticator);
     let is_unencrypted = listen.is_reachable_remotely() && !listen.has_certificate() && !peer.is_loopback();
-    if is_unencrypted && !authenticator.is_trusted_proxy(peer) {
+    if is_unencrypted && authenticator.mode != AuthMode::Key && !authenticator.is_trusted_proxy(peer) {
         let detail = "this console has no TLS certificate and can only be reached through its proxy";
         return Problem::new(RefusalCode::ForeignRequest, detail).into_response();
     }
@@ -90,13 +90,16 @@ pub(super) async fn add_headers(State(app): State<App>, request: Request, next: 
 /// Protects against other sites. The check of `Host` stops pages whose own name resolves to 127.0.0.1 (DNS rebinding). `Origin`,
 /// `Sec-Fetch-Site` and a header that other sites cannot set stop forged requests (CSRF).
 pub(super) async fn check_origin(State(app): State<App>, request: Request, next: Next) -> Response {
-    match check_request(&app.config.listen.allowed_hosts, app.authenticator.uses_tls, &request) {
+    // The key replaces the check of `Host`: a page with another host name does not get the cookie.
+    let allowed_hosts =
+        (app.authenticator.mode != AuthMode::Key).then_some(&*app.config.listen.allowed_hosts);
+    match check_request(allowed_hosts, app.config.listen.uses_https(), &request) {
         Ok(()) => next.run(request).await,
         Err(problem) => problem.into_response(),
     }
 }
 
-fn check_request(allowed_hosts: &[String], uses_tls: bool, request: &Request) -> Result<(), Problem> {
+fn check_request(allowed_hosts: Option<&[String]>, uses_tls: bool, request: &Request) -> Result<(), Problem> {
     let headers = request.headers();
     let foreign = |detail: &str| Err(Problem::new(RefusalCode::ForeignRequest, detail));
     let no_host = |detail: &str| Err(Problem::new(RefusalCode::ForeignHost, detail));
@@ -107,7 +110,7 @@ fn check_request(allowed_hosts: &[String], uses_tls: bool, request: &Request) ->
     if request.uri().authority().is_some_and(|authority| !authority.as_str().eq_ignore_ascii_case(host)) {
         return no_host("the request names two different hosts");
     }
-    if !is_own_host(allowed_hosts, host) {
+    if allowed_hosts.is_some_and(|allowed| !is_own_host(allowed, host)) {
         return no_host("unknown Host; add it to `allowed_hosts` in the configuration");
     }
     let is_own_origin = headers.contains_key(header::ORIGIN).then(|| {
@@ -180,7 +183,10 @@ mod tests {
             "OPS.example",
             "ops.example",
         ] {
-            assert!(check_request(&allowed, false, &request("GET", &[("host", host)])).is_ok(), "{host}");
+            assert!(
+                check_request(Some(&allowed), false, &request("GET", &[("host", host)])).is_ok(),
+                "{host}"
+            );
         }
         for host in [
             "evil.example",
@@ -208,17 +214,18 @@ mod tests {
             "0.0.0.0",
             "",
         ] {
-            let problem = check_request(&allowed, false, &request("GET", &[("host", host)])).expect_err(host);
+            let problem =
+                check_request(Some(&allowed), false, &request("GET", &[("host", host)])).expect_err(host);
             assert_eq!(problem.code(), RefusalCode::ForeignHost, "{host}");
         }
-        let check = |headers: &[(&str, &str)]| check_request(&allowed, false, &request("GET", headers));
+        let check = |headers: &[(&str, &str)]| check_request(Some(&allowed), false, &request("GET", headers));
         let forwarded = [("host", "evil.example"), ("x-forwarded-host", "localhost")];
         assert!(check(&forwarded).is_err(), "X-Forwarded-Host is ignored");
         assert!(check(&[]).is_err());
         assert!(check(&[("host", "localhost"), ("host", "localhost")]).is_err());
         let absolute = |uri: &str| {
             let request = axum::http::Request::builder().uri(uri).header("host", "localhost:9180");
-            check_request(&allowed, false, &request.body(Body::empty()).unwrap())
+            check_request(Some(&allowed), false, &request.body(Body::empty()).unwrap())
         };
         assert!(absolute("http://localhost:9180/api/v1/clusters").is_ok());
         assert!(absolute("http://evil.example/api/v1/clusters").is_err());
@@ -229,7 +236,7 @@ mod tests {
     const CSRF: (&str, &str) = ("x-zooscope", "1");
 
     fn accepts(method: &str, headers: &[(&str, &str)]) -> bool {
-        check_request(&[], false, &request(method, headers)).is_ok()
+        check_request(Some(&[]), false, &request(method, headers)).is_ok()
     }
 
     #[test]
@@ -270,7 +277,7 @@ mod tests {
     fn tls_requires_https_origin() {
         for (origin, expected) in [("https://localhost:9180", true), ("http://localhost:9180", false)] {
             let request = request("POST", &[HOST, ("origin", origin), CSRF]);
-            assert_eq!(check_request(&[], true, &request).is_ok(), expected, "{origin}");
+            assert_eq!(check_request(Some(&[]), true, &request).is_ok(), expected, "{origin}");
         }
     }
 

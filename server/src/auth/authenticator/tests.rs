@@ -28,7 +28,7 @@ fn new_authenticator(mode: AuthMode) -> Authenticator {
         absolute: Duration::from_secs(60),
     };
     let folder = tempfile::tempdir().unwrap();
-    Authenticator::new(auth, false, vec!["10.0.0.0/8".parse().unwrap()], folder.path()).unwrap()
+    Authenticator::new(auth, Cookies::default(), vec!["10.0.0.0/8".parse().unwrap()], folder.path()).unwrap()
 }
 
 fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
@@ -79,7 +79,7 @@ async fn login_time_does_not_reveal_user_names() {
     let ann = auth.users["ann"].clone();
     auth.users.extend((0..TRIALS).map(|number| (format!("known{number}"), ann.clone())));
     let folder = tempfile::tempdir().unwrap();
-    let authenticator = Authenticator::new(auth, false, Vec::new(), folder.path()).unwrap();
+    let authenticator = Authenticator::new(auth, Cookies::default(), Vec::new(), folder.path()).unwrap();
     let address = ADDRESS.parse().unwrap();
     let mut times = [Vec::new(), Vec::new()];
     // Alternate, so that other load on the machine affects both equally.
@@ -165,7 +165,8 @@ fn proxy_principal_expires_and_ends_on_role_change() {
     let folder = tempfile::tempdir().unwrap();
     let mut auth = Auth::clone(&new_authenticator(AuthMode::None).auth());
     (auth.mode, auth.proxy) = (AuthMode::Proxy, Some(proxy::tests::config()));
-    let authenticator = Authenticator::new(auth.clone(), false, Vec::new(), folder.path()).unwrap();
+    let authenticator =
+        Authenticator::new(auth.clone(), Cookies::default(), Vec::new(), folder.path()).unwrap();
     let ann =
         Principal { mode: AuthMode::Proxy, ..Principal::loopback(ADDRESS.parse().unwrap(), Role::Admin) };
     let long_ago = Instant::now().checked_sub(Authenticator::PROXY_STREAM_LIFETIME).unwrap();

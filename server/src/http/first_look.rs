@@ -1,0 +1,43 @@
+//! The mode `key`: without the one-time key or its cookie, only the health checks answer.
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::{Method, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Redirect, Response};
+use zooscope_protocol::{AuthMode, RefusalCode};
+
+use super::extractors::accepts;
+use super::middleware::RequestIdentity;
+use super::{Problem, login};
+use crate::app::App;
+
+const KEY_NEEDED: &str = "Open the newest link that Zooscope has printed, in its terminal or in the log of its container. Each link works once.";
+
+pub(super) async fn require_key(
+    State(app): State<App>,
+    Extension(identity): Extension<RequestIdentity>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let path = request.uri().path();
+    if app.authenticator.mode != AuthMode::Key || matches!(path, "/healthz" | "/readyz") {
+        return next.run(request).await;
+    }
+    let key = request.uri().query().and_then(|query| query.strip_prefix("key="));
+    let key = key.filter(|_| path == "/" && request.method() == Method::GET);
+    let headers = request.headers();
+    let response = match (identity.principal, key) {
+        (Ok(_), None) => return next.run(request).await,
+        (Ok(_), Some(_)) => Some(Redirect::to(&format!("{}/", app.config.listen.base_path)).into_response()),
+        (Err(_), Some(key)) => login::sign_in_with_key(&app, headers, key, identity.address).await,
+        (Err(_), None) => None,
+    };
+    response.unwrap_or_else(|| {
+        if accepts(headers, "text/html") {
+            (StatusCode::UNAUTHORIZED, KEY_NEEDED).into_response()
+        } else {
+            Problem::new(RefusalCode::NotSignedIn, KEY_NEEDED).into_response()
+        }
+    })
+}
