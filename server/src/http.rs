@@ -17,6 +17,7 @@ mod incidents;
 mod locks;
 mod login;
 mod middleware;
+mod openapi;
 mod problem;
 mod queues;
 mod recipes;
@@ -28,85 +29,121 @@ mod tree;
 use std::any::Any;
 use std::time::Duration;
 
-use axum::Router;
-use axum::extract::DefaultBodyLimit;
+use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post, put};
+use axum::routing::{get, post};
+use axum::{Json, Router};
 use tower_http::catch_panic::CatchPanicLayer;
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
 use zooscope_protocol::RefusalCode;
+use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::api::{ApprovalRequired, AuditEntry, UserBody};
+use zooscope_protocol::history::Incident;
 
 pub use problem::Problem;
 
+use self::openapi::Routes;
 use crate::app::App;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_LOGIN_BYTES: usize = 4 * 1024;
 
-/// All routes. Each needs a role in the test `routes_enforce_roles`.
+/// Each route in this file needs a role in the test `routes_enforce_roles`.
+fn protected_routes() -> Routes {
+    Routes::default()
+        .get("/clusters", clusters::list, "List clusters")
+        .get("/clusters/{cluster}/locks", locks::list, "List locks")
+        .get("/clusters/{cluster}/locks/at", locks::get, "Get a lock")
+        .get("/clusters/{cluster}/queues", queues::list, "List queues")
+        .get("/clusters/{cluster}/queues/at", queues::get, "Get a queue")
+        .get("/clusters/{cluster}/queues/items", queues::items, "List the items of a queue")
+        .get("/clusters/{cluster}/deadlocks", locks::deadlocks, "List deadlocks")
+        .get("/clusters/{cluster}/sessions", sessions::list, "List sessions")
+        .get("/clusters/{cluster}/sessions/at", sessions::get, "Get a session")
+        .get("/clusters/{cluster}/sources", sessions::sources, "List the sources of session details")
+        .get("/clusters/{cluster}/waits", sessions::waits, "Get the wait graph")
+        .get("/clusters/{cluster}/findings", sessions::findings, "List findings")
+        .get("/clusters/{cluster}/history/contention", contention::contention, "Get the contention map")
+        .get("/clusters/{cluster}/incidents", incidents::list, "List incidents")
+        .get("/clusters/{cluster}/incidents/{id}", incidents::get, "Get an incident")
+        .returns::<Incident>(StatusCode::OK)
+        .returns_media(StatusCode::OK, &["text/markdown"])
+        .post("/clusters/{cluster}/incidents/{id}/mute", incidents::mute, "Mute an incident")
+        .get("/clusters/{cluster}/node/values", tree::values, "List earlier values of a znode")
+        .get("/clusters/{cluster}/node", tree::node, "Get a znode")
+        .get("/clusters/{cluster}/node/data", tree::data, "Download the data of a znode")
+        .returns_media(StatusCode::OK, &["application/octet-stream"])
+        .returns_media(StatusCode::NOT_MODIFIED, &[])
+        .get("/clusters/{cluster}/children", tree::children, "List the children of a znode")
+        .get("/clusters/{cluster}/export", export::export, "Export a subtree")
+        .returns_media(StatusCode::OK, &["application/gzip"])
+        .get("/clusters/{cluster}/search", search::search, "Search znodes")
+        .get("/clusters/{cluster}/events", clusters::events, "List events")
+        .get("/clusters/{cluster}/history", history::period, "Get the recorded period")
+        .get("/clusters/{cluster}/history/step", history::step, "Find the nearest change")
+        .get("/clusters/{cluster}/history/lock", history::lock, "Get the timeline of a lock")
+        .post("/clusters/{cluster}/plans", actions::plan, "Plan an action")
+        .post("/clusters/{cluster}/plans/{digest}/execute", actions::execute, "Execute a plan")
+        .returns::<ExecutionResult>(StatusCode::OK)
+        .returns::<ApprovalRequired>(StatusCode::ACCEPTED)
+        .get("/clusters/{cluster}/bulk", bulk::list, "List bulk jobs")
+        .post("/clusters/{cluster}/bulk", bulk::plan, "Plan a bulk job")
+        .get("/clusters/{cluster}/bulk/{digest}", bulk::progress, "Get the progress of a bulk job")
+        .post("/clusters/{cluster}/bulk/{digest}/execute", bulk::execute, "Start a bulk job")
+        .post("/clusters/{cluster}/bulk/{digest}/stop", bulk::stop, "Stop a bulk job")
+        .post("/clusters/{cluster}/recipes/try", recipes::try_out, "Try a recipe")
+        .get("/recipes", recipes::list, "List recipes")
+        .post("/recipes", recipes::create, "Declare a recipe")
+        .put("/recipes/{name}", recipes::replace, "Replace a recipe")
+        .delete("/recipes/{name}", recipes::delete, "Delete a recipe")
+        .get("/audit", audit::page, "List audit entries")
+        .get("/audit/export", audit::export, "Export the audit log")
+        .returns::<Vec<AuditEntry>>(StatusCode::OK)
+        .returns_media(StatusCode::OK, &["text/csv", "application/x-ndjson"])
+        .get("/audit/{id}", audit::action, "Get the audit entries of an action")
+        .get("/clusters/{cluster}/may", actions::permissions, "List your permissions at a path")
+        .post("/freeze", actions::freeze, "Stop or resume all actions")
+        .get("/approvals", approvals::list, "List requests for approval")
+        .post("/approvals/{id}/approve", approvals::approve, "Approve a request")
+        .post("/approvals/{id}/reject", approvals::reject, "Reject a request")
+        .get("/session", health::current_session, "Get the current user")
+        .post("/session/step-up", login::step_up, "Enter the password again")
+        .returns::<UserBody>(StatusCode::OK)
+        .get("/sign-ins", login::sessions, "List your sign-ins")
+        .post("/sign-ins/end-others", login::end_other_sessions, "End your other sign-ins")
+        .post("/sign-ins/{id}/end", login::end_session, "End a sign-in")
+        .get("/clusters/{cluster}/stream", clusters::stream, "Open the WebSocket")
+        .returns_media(StatusCode::SWITCHING_PROTOCOLS, &[])
+        .get("/openapi.json", openapi_document, "Get this document")
+}
+
+fn public_routes() -> Routes {
+    Routes::default()
+        .get("/login", login::method, "Get the sign-in method")
+        .post("/login", login::sign_in, "Sign in")
+        .returns::<UserBody>(StatusCode::OK)
+        .post("/logout", login::sign_out, "Sign out")
+        .returns_media(StatusCode::NO_CONTENT, &[])
+}
+
+async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
+    Json(openapi::document(&app, &protected_routes(), &public_routes()))
+}
+
 pub fn router(app: App) -> Router {
-    let api = Router::new()
-        .route("/clusters", get(clusters::list))
-        .route("/clusters/{cluster}/locks", get(locks::list))
-        .route("/clusters/{cluster}/locks/at", get(locks::get))
-        .route("/clusters/{cluster}/queues", get(queues::list))
-        .route("/clusters/{cluster}/queues/at", get(queues::get))
-        .route("/clusters/{cluster}/queues/items", get(queues::items))
-        .route("/clusters/{cluster}/deadlocks", get(locks::deadlocks))
-        .route("/clusters/{cluster}/sessions", get(sessions::list))
-        .route("/clusters/{cluster}/sessions/at", get(sessions::get))
-        .route("/clusters/{cluster}/sources", get(sessions::sources))
-        .route("/clusters/{cluster}/waits", get(sessions::waits))
-        .route("/clusters/{cluster}/findings", get(sessions::findings))
-        .route("/clusters/{cluster}/history/contention", get(contention::contention))
-        .route("/clusters/{cluster}/incidents", get(incidents::list))
-        .route("/clusters/{cluster}/incidents/{id}", get(incidents::get))
-        .route("/clusters/{cluster}/incidents/{id}/mute", post(incidents::mute))
-        .route("/clusters/{cluster}/node/values", get(tree::values))
-        .route("/clusters/{cluster}/node", get(tree::node))
-        .route("/clusters/{cluster}/node/data", get(tree::data))
-        .route("/clusters/{cluster}/children", get(tree::children))
-        .route("/clusters/{cluster}/export", get(export::export))
-        .route("/clusters/{cluster}/search", get(search::search))
-        .route("/clusters/{cluster}/events", get(clusters::events))
-        .route("/clusters/{cluster}/history", get(history::period))
-        .route("/clusters/{cluster}/history/step", get(history::step))
-        .route("/clusters/{cluster}/history/lock", get(history::lock))
-        .route("/clusters/{cluster}/plans", post(actions::plan))
-        .route("/clusters/{cluster}/plans/{digest}/execute", post(actions::execute))
-        .route("/clusters/{cluster}/bulk", get(bulk::list).post(bulk::plan))
-        .route("/clusters/{cluster}/bulk/{digest}", get(bulk::progress))
-        .route("/clusters/{cluster}/bulk/{digest}/execute", post(bulk::execute))
-        .route("/clusters/{cluster}/bulk/{digest}/stop", post(bulk::stop))
-        .route("/clusters/{cluster}/recipes/try", post(recipes::try_out))
-        .route("/recipes", get(recipes::list).post(recipes::create))
-        .route("/recipes/{name}", put(recipes::replace).delete(recipes::delete))
-        .route("/audit", get(audit::page))
-        .route("/audit/export", get(audit::export))
-        .route("/audit/{id}", get(audit::action))
-        .route("/clusters/{cluster}/may", get(actions::permissions))
-        .route("/freeze", post(actions::freeze))
-        .route("/approvals", get(approvals::list))
-        .route("/approvals/{id}/approve", post(approvals::approve))
-        .route("/approvals/{id}/reject", post(approvals::reject))
-        .route("/session", get(health::current_session))
-        .route("/session/step-up", post(login::step_up))
-        .route("/sign-ins", get(login::sessions))
-        .route("/sign-ins/end-others", post(login::end_other_sessions))
-        .route("/sign-ins/{id}/end", post(login::end_session))
+    let api = protected_routes()
+        .router
+        // For the stream, this limits only the handshake.
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT))
-        // The stream has no timeout.
-        .route("/clusters/{cluster}/stream", get(clusters::stream))
         .fallback(unknown_route)
         .method_not_allowed_fallback(method_not_allowed)
         // Without authentication, even the existence of routes is not revealed.
         .layer(from_fn(middleware::require_principal));
     let open = Router::new()
-        .route("/api/v1/login", get(login::method).post(login::sign_in))
-        .route("/api/v1/logout", post(login::sign_out))
+        .nest("/api/v1", public_routes().router)
         .route("/oidc/start", get(login::oidc_start))
         .route("/oidc/callback", get(login::oidc_callback))
         .route("/oidc/backchannel", post(login::oidc_backchannel))

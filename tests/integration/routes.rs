@@ -15,28 +15,23 @@ const ROUTER_SOURCE: &str = include_str!("../../server/src/http.rs");
 
 /// Reads the source of the router.
 fn routes() -> Vec<(String, String)> {
-    let api: Vec<&str> =
-        ROUTER_SOURCE.split("let api = Router::new()").nth(1).unwrap().splitn(2, ".fallback(").collect();
-    let read = |text: &str, base: &str| -> Vec<(String, String)> {
-        let routes = text.split(".route(\"").skip(1).map(|rest| {
-            let (path, rest) = rest.split_once("\", ").unwrap();
-            let handlers = rest.split_once("\n").map_or(rest, |(line, _)| line);
-            (path.to_owned(), handlers.to_owned())
-        });
-        let methods = routes.flat_map(|(path, handlers)| {
-            let own = move |method: &&str| {
-                [format!(".{method}("), format!("{method}(")].iter().any(|call| {
-                    handlers.starts_with(call.as_str()) || handlers.contains(&format!(").{method}("))
-                })
-            };
-            let found: Vec<_> =
-                ["get", "post", "delete", "put", "patch", "any"].into_iter().filter(|m| own(m)).collect();
-            assert!(!found.is_empty(), "no method found for {path}");
-            found.into_iter().map(move |method| (method.to_uppercase(), path.clone())).collect::<Vec<_>>()
-        });
-        methods.map(|(method, path)| (method, format!("{base}{path}"))).collect()
+    let source: String = ROUTER_SOURCE.split_whitespace().collect();
+    let calls = |name: &str| -> Vec<(&str, &str)> {
+        source.split(&format!(".{name}(\"")).skip(1).map(|rest| rest.split_once("\",").unwrap()).collect()
     };
-    [read(api[0], "/api/v1"), read(api[1], "")].concat()
+    let mut routes = BTreeSet::new();
+    for method in ["get", "post", "put", "delete"] {
+        routes.extend(
+            calls(method).into_iter().map(|(path, _)| (method.to_uppercase(), format!("/api/v1{path}"))),
+        );
+    }
+    for (path, rest) in calls("route") {
+        routes.insert((rest.split_once('(').unwrap().0.to_uppercase(), path.to_owned()));
+    }
+    // Reading requests come first, and the freeze last.
+    let mut routes = Vec::from_iter(routes);
+    routes.sort_by_key(|(method, path)| (method != "GET", path.ends_with("/freeze")));
+    routes
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,6 +88,7 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
         look("/api/v1/session"),
         look("/api/v1/approvals"),
         look("/api/v1/sign-ins"),
+        look("/api/v1/openapi.json"),
         look("/metrics"),
         (("POST", "/api/v1/clusters/{cluster}/plans"), (operator, target)),
         // An unknown plan is reported before missing permissions.

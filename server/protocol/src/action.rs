@@ -16,6 +16,7 @@ pub use znodes::{Create, CreateMode, SetAcl, SetData};
 
 /// What an operator requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum Action {
     /// Delete the holder's znode, so that the next contender acquires the lock.
@@ -54,6 +55,7 @@ pub enum Action {
 
 /// A session whose locks are released.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SessionTarget {
     /// The id of the session.
@@ -62,6 +64,7 @@ pub struct SessionTarget {
 
 /// A znode as the operator saw it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Target {
     /// Its path.
@@ -77,6 +80,7 @@ pub struct Target {
 
 /// The outcome of an execution.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     /// It was executed.
@@ -89,6 +93,7 @@ pub enum Outcome {
 
 /// The answer to an execution.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExecutionResult {
     /// The outcome.
     pub outcome: Outcome,

@@ -21,6 +21,7 @@ pub const CSRF_HEADER: &str = "x-zooscope";
 
 /// An error (RFC 9457).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Problem {
     /// The HTTP status.
     pub status: u16,
@@ -37,6 +38,7 @@ pub struct Problem {
 
 /// A cluster in `GET /clusters`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterBody {
     /// The cluster.
     #[serde(flatten)]
@@ -47,6 +49,7 @@ pub struct ClusterBody {
 
 /// A page of a list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{T}Page"))]
 pub struct Page<T> {
     /// The revision from which it was read.
     pub revision: RevisionId,
@@ -60,6 +63,7 @@ pub struct Page<T> {
 
 /// A page of children.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChildrenBody {
     /// The page.
     #[serde(flatten)]
@@ -70,6 +74,7 @@ pub struct ChildrenBody {
 
 /// A lock with durations, for readers without a clock.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockBody {
     /// The lock.
     #[serde(flatten)]
@@ -92,6 +97,7 @@ pub struct LockBody {
 
 /// A queue with the age of its oldest item.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueBody {
     /// The queue.
     #[serde(flatten)]
@@ -105,6 +111,7 @@ pub struct QueueBody {
 
 /// A session in `GET /clusters/C/sessions`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientSessionBody {
     /// Its id.
     pub session: SessionId,
@@ -130,6 +137,7 @@ pub type ClientSessionDetail = SessionDetail<ClientSessionBody>;
 
 /// All recipes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecipesBody {
     /// The built-in recipes.
     pub known: Vec<BuiltInRecipe>,
@@ -141,6 +149,7 @@ pub struct RecipesBody {
 
 /// An earlier value of a znode, in `GET /clusters/C/node/values`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ZnodeValue {
     /// The data version. A missing number is a value that the console has not seen.
     pub version: i32,
@@ -156,6 +165,7 @@ pub struct ZnodeValue {
 
 /// A page of the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JournalPage {
     /// The events, the oldest first.
     pub events: Vec<Event>,
@@ -167,6 +177,7 @@ pub struct JournalPage {
 
 /// The body of `POST /plans/DIGEST/execute`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExecuteRequest {
     /// The reason for the audit log, 3 to 500 characters.
@@ -186,6 +197,7 @@ pub type PlanBody = PlanWithRequirements<Plan>;
 
 /// A plan, and what is required to execute it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{P}WithRequirements"))]
 pub struct PlanWithRequirements<P> {
     /// The plan.
     #[serde(flatten)]
@@ -205,6 +217,7 @@ impl PlanBody {
 
 /// What is required for an action at a path.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Requirements {
     /// Whether a reason is required.
     pub reason: bool,
@@ -220,6 +233,7 @@ pub struct Requirements {
 
 /// The answer to `GET /clusters/C/may?path=`: what the user may do at a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PermissionsBody {
     /// The path.
     pub path: ZnodePath,
@@ -230,6 +244,7 @@ pub struct PermissionsBody {
 
 /// One permission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PermissionBody {
     /// Its name. For an action it is the `type`.
     #[serde(rename = "deed")]
@@ -245,6 +260,7 @@ pub struct PermissionBody {
 
 /// The body of `POST /freeze`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FreezeBody {
     /// Whether all actions are stopped.
@@ -255,6 +271,7 @@ pub struct FreezeBody {
 
 /// A request for approval by another person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ApprovalBody {
     /// Its id.
     pub id: String,
@@ -286,6 +303,7 @@ pub struct ApprovalBody {
 
 /// The state of a request for approval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ApprovalState {
     /// It is not decided yet.
@@ -298,6 +316,7 @@ pub enum ApprovalState {
 
 /// The answer (202) to an execution that needs approval. Repeat the request after the approval.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ApprovalRequired {
     /// The request.
     pub approval: ApprovalBody,
@@ -305,6 +324,7 @@ pub struct ApprovalRequired {
 
 /// The body of `POST /approvals/ID/approve` and `…/reject`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalDecision {
     /// The digest of the plan that was approved or rejected.
@@ -316,6 +336,7 @@ pub struct ApprovalDecision {
 
 /// The body of `POST /login`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LoginRequest {
     /// The user name.
@@ -326,6 +347,7 @@ pub struct LoginRequest {
 
 /// The body of `POST /session/step-up`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct StepUpRequest {
     /// The password.
@@ -334,6 +356,7 @@ pub struct StepUpRequest {
 
 /// The answer to `GET /login`: how to sign in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LoginMethod {
     /// How users are authenticated.
     pub mode: AuthMode,
@@ -343,6 +366,7 @@ pub struct LoginMethod {
 
 /// The current user, in `GET /session`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UserBody {
     /// The display name. `loopback` if the console has no authentication.
     pub name: String,
@@ -367,6 +391,7 @@ pub struct UserBody {
 /// A sign-in of the current user, in `GET /sign-ins`. `POST /sign-ins/ID/end` ends it, `POST /sign-ins/end-others` ends all
 /// others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SignInSession {
     /// Its id, which is no secret.
     pub id: String,

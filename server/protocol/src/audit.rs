@@ -9,6 +9,7 @@ use crate::{AclEntry, Bytes, Role, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 /// A line of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditEntry {
     /// Its number, from 1.
     pub seq: u64,
@@ -60,6 +61,7 @@ pub struct AuditEntry {
 
 /// What tells a znode from another one with the same path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditIdentity {
     /// The transaction that created it.
     pub czxid: Zxid,
@@ -71,6 +73,7 @@ pub struct AuditIdentity {
 
 /// When a line was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AuditPhase {
     /// Before the action.
@@ -84,6 +87,7 @@ pub enum AuditPhase {
 
 /// The audit log, newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditPage {
     /// The lines.
     pub items: Vec<AuditEntry>,
@@ -93,6 +97,7 @@ pub struct AuditPage {
 
 /// One action of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditAction {
     /// Its id.
     pub audit_id: String,
@@ -105,6 +110,7 @@ pub struct AuditAction {
 
 /// A znode before it was deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditSnapshot {
     /// Its path.
     pub path: ZnodePath,

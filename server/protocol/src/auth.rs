@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The permissions of a user. Each role includes the previous one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
     /// May look at everything.
@@ -17,6 +18,7 @@ pub enum Role {
 
 /// How users are authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AuthMode {
     /// Not at all. The console then listens on loopback only.

@@ -10,6 +10,7 @@ use crate::{AclEntry, Action, PlanMessage, RefusalCode, Target, Timestamp, Znode
 
 /// The body of `POST /clusters/C/bulk`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct BulkRequest {
     /// The action on each item.
@@ -20,6 +21,7 @@ pub struct BulkRequest {
 
 /// What is done to each item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub enum BulkAction {
     /// Move them to the tail, optionally with another priority or time.
@@ -59,6 +61,7 @@ pub enum BulkAction {
 
 /// Which items are selected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Selection {
     /// Items that were selected one by one.
@@ -73,6 +76,7 @@ pub enum Selection {
 
 /// Items that were selected one by one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedItems {
     /// The items, each once.
@@ -81,6 +85,7 @@ pub struct SelectedItems {
 
 /// The items of a queue that match a filter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueFilter {
     /// The queue.
@@ -95,6 +100,7 @@ pub struct QueueFilter {
 
 /// A znode and everything below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedTree {
     /// The znode.
@@ -103,6 +109,7 @@ pub struct SelectedTree {
 
 /// The transactions of an earlier job, the last one first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedJob {
     /// The digest of the job.
@@ -111,6 +118,7 @@ pub struct SelectedJob {
 
 /// What a bulk action will do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BulkPlan {
     /// SHA-256 of the cluster, the action and the items, in hexadecimal.
     pub digest: String,
@@ -139,6 +147,7 @@ pub type BulkPlanBody = PlanWithRequirements<BulkPlan>;
 
 /// The progress of a bulk action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BulkProgress {
     /// The digest of its plan.
     pub digest: String,
@@ -176,6 +185,7 @@ pub struct BulkProgress {
 
 /// The state of a bulk action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BulkState {
     /// It is planned but not started.
@@ -194,6 +204,7 @@ pub enum BulkState {
 
 /// The result for one item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BulkResult {
     /// The item.
     pub path: ZnodePath,
@@ -211,6 +222,7 @@ pub struct BulkResult {
 
 /// What happened to one item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BulkOutcome {
     /// Done.

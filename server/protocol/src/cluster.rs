@@ -6,6 +6,7 @@ use crate::{RevisionId, SessionId, Timestamp};
 
 /// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterInfo {
     /// Its name in the configuration.
     pub name: String,
@@ -33,6 +34,7 @@ pub struct ClusterInfo {
 
 /// How the configuration marks a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Environment {
     /// A label such as `production`.
     pub label: Option<String>,
@@ -44,6 +46,7 @@ pub struct Environment {
 
 /// The colour of a label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Colour {
     /// No particular colour.
@@ -65,6 +68,7 @@ pub enum Colour {
 
 /// The state of a mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterStatus {
     /// There is no session yet.

@@ -6,6 +6,7 @@ use crate::{Event, FindingSubject, LockMode, SessionId, Severity, Timestamp, Zno
 
 /// Answer to `GET /clusters/C/history`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecordedPeriod {
     /// The oldest moment that can be opened. `None` before anything was recorded.
     pub since: Option<Timestamp>,
@@ -19,6 +20,7 @@ pub struct RecordedPeriod {
 
 /// A time without a recording.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecordingGap {
     /// Its start: when ZooKeeper last answered.
     pub since: Timestamp,
@@ -30,6 +32,7 @@ pub struct RecordingGap {
 
 /// Answer to `GET /clusters/C/history/step?at=&to=next&path=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HistoryStep {
     /// The time of the next or previous change. `None` if there is no other change.
     pub at: Option<Timestamp>,
@@ -37,6 +40,7 @@ pub struct HistoryStep {
 
 /// Answer to `GET /clusters/C/history/lock?path=&from=&to=&limit=`: who held and awaited a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockTimeline {
     /// The lock.
     pub path: ZnodePath,
@@ -59,6 +63,7 @@ pub struct LockTimeline {
 
 /// A contender of a lock, from its arrival to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecordedContender {
     /// The name of its znode.
     pub name: String,
@@ -85,6 +90,7 @@ pub struct RecordedContender {
 
 /// Why a contender of a lock ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ContenderEnd {
     /// It released the lock or stopped waiting.
@@ -97,6 +103,7 @@ pub enum ContenderEnd {
 
 /// How long a lock was held and awaited.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockDurations {
     /// The number of acquisitions.
     pub acquisitions: u64,
@@ -110,6 +117,7 @@ pub struct LockDurations {
 
 /// Percentiles of durations, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Percentiles {
     /// The median.
     pub p50_ms: u64,
@@ -123,6 +131,7 @@ pub struct Percentiles {
 
 /// What the rows of a [`ContentionMap`] are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ContentionBy {
     /// Locks.
@@ -136,6 +145,7 @@ pub enum ContentionBy {
 
 /// Answer to `GET /clusters/C/history/contention?from=&to=&by=&limit=`: how long clients were blocked, by time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ContentionMap {
     /// The start of the first column.
     pub from: Timestamp,
@@ -155,6 +165,7 @@ pub struct ContentionMap {
 
 /// One lock, client or session of a [`ContentionMap`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ContentionRow {
     /// The path of the lock, the address of the client, or the id of the session.
     pub name: String,
@@ -166,6 +177,7 @@ pub struct ContentionRow {
 
 /// A finding that lasted longer than its threshold. `GET /clusters/C/incidents?open=&path=&before=&limit=` lists the newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Incident {
     /// Its number in the cluster.
     pub id: u64,
@@ -191,6 +203,7 @@ pub struct Incident {
 
 /// A page of incidents.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IncidentPage {
     /// The number of open incidents.
     pub open: u32,
@@ -202,6 +215,7 @@ pub struct IncidentPage {
 
 /// Body of `POST /clusters/C/incidents/ID/mute`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MuteRequest {
     /// For how many minutes, at most 10,080 (a week). 0 ends the mute.

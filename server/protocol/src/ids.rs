@@ -20,6 +20,7 @@ pub struct Timestamp(pub i64);
 /// The number of a revision of a cluster's mirror. It grows with each published change, and starts again with the server's
 /// process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct RevisionId(pub u64);
 

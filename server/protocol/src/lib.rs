@@ -22,6 +22,8 @@ pub mod queue;
 pub mod recipe;
 pub mod remedy;
 pub mod replica;
+#[cfg(feature = "schema")]
+mod schema;
 pub mod search;
 pub mod session;
 pub mod stat;

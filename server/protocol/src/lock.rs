@@ -13,6 +13,7 @@ pub struct RecipeNames(pub Vec<String>);
 
 /// Anything that contenders hold and wait for: a lock, an election, a semaphore.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Lock {
     /// The directory by which clients know the lock.
     pub path: ZnodePath,
@@ -48,6 +49,7 @@ pub struct Lock {
 
 /// The kind of a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockKind {
     /// One holder.
@@ -69,6 +71,7 @@ pub enum LockKind {
 
 /// How certain it is that a directory is what it looks like.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Confidence {
     /// The configuration declares it.
@@ -82,6 +85,7 @@ pub enum Confidence {
 
 /// One contender of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Member {
     /// The path of its znode.
     pub path: ZnodePath,
@@ -120,6 +124,7 @@ impl From<&Member> for Target {
 
 /// How a contender holds a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockMode {
     /// Alone.
@@ -138,6 +143,7 @@ pub enum LockMode {
 
 /// Whether a contender holds or waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
     /// It holds.
@@ -153,6 +159,7 @@ pub enum MemberState {
 
 /// How a list of locks is sorted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockSort {
     /// Those that block the most contenders first, then those held longest.

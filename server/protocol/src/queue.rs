@@ -8,6 +8,7 @@ use crate::{Bytes, Confidence, Finding, RecipeNames, SessionId, Target, Timestam
 
 /// A queue.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Queue {
     /// The directory by which producers and consumers know the queue.
     pub path: ZnodePath,
@@ -39,6 +40,7 @@ pub struct Queue {
 
 /// The order in which consumers take items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueKind {
     /// By creation.
@@ -58,6 +60,7 @@ pub enum QueueKind {
 
 /// One item of a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Item {
     /// The path of its znode.
     pub path: ZnodePath,
@@ -102,6 +105,7 @@ impl From<&Item> for Target {
 
 /// Where a dead letter came from: the JSON in the znode `origin` below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeadLetterOrigin {
     /// The queue to which it belonged.
     pub queue: ZnodePath,
@@ -125,6 +129,7 @@ pub struct DeadLetterOrigin {
 
 /// How a list of queues is sorted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueSort {
     /// The one with the oldest item first.

@@ -6,6 +6,7 @@ use crate::{Confidence, LockKind, Member, QueueKind, RecipeNames, ZnodePath};
 
 /// A declared layout: a `[[recipe]]` of the configuration, or the body of a trial.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Declaration {
     /// Its name: 1 to 64 letters, digits, `-`, `_` and `.`. The recipe is called `declared.NAME`.
@@ -37,6 +38,7 @@ pub struct Declaration {
 
 /// The kind of a declared directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DeclaredKind {
     /// The first member holds.
@@ -57,6 +59,7 @@ pub enum DeclaredKind {
 
 /// How the identity of a member is read from its data.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum IdentityDecoder {
     /// The data contains no identity.
@@ -72,6 +75,7 @@ pub enum IdentityDecoder {
 
 /// What a declaration would recognise.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecipeTrial {
     /// The number of directories that match the path.
     pub paths: u32,
@@ -87,6 +91,7 @@ pub struct RecipeTrial {
 
 /// One directory that a declaration matches.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TrialMatch {
     /// Its path.
     pub path: ZnodePath,
@@ -106,6 +111,7 @@ pub struct TrialMatch {
 
 /// A built-in recipe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BuiltInRecipe {
     /// The libraries and classes.
     pub recipe: RecipeNames,
@@ -119,6 +125,7 @@ pub struct BuiltInRecipe {
 
 /// What a recipe creates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RecipeKind {
     /// A lock of this kind.

@@ -6,6 +6,7 @@ use crate::{RefusalCode, Target, Timestamp, ZnodePath};
 
 /// What can be done about one holder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HolderRemedies {
     /// The path of its znode.
     pub path: ZnodePath,
@@ -16,6 +17,7 @@ pub struct HolderRemedies {
 
 /// A remedy, or the reason why it is not available.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Remedy {
     /// What can be done.
     #[serde(rename = "deed")]
@@ -40,6 +42,7 @@ pub struct Remedy {
 
 /// A way to release or unblock a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RemedyKind {
     /// Ask the program to release it: the action `revoke`.

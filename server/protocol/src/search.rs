@@ -6,6 +6,7 @@ use crate::{Timestamp, ZnodePath};
 
 /// A page of `GET /clusters/C/search`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SearchPage {
     /// The znodes that match, each directory before its children.
     pub items: Vec<SearchMatch>,
@@ -25,6 +26,7 @@ pub struct SearchPage {
 
 /// A znode that matches.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SearchMatch {
     /// Its path.
     pub path: ZnodePath,
@@ -40,6 +42,7 @@ pub struct SearchMatch {
 
 /// A match and the text around it, at most 200 characters. Invalid UTF-8 is replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Excerpt {
     /// The text before the match.
     pub before: String,

@@ -8,6 +8,7 @@ use crate::{SessionId, Timestamp, ZnodePath};
 
 /// One session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Session {
     /// Its id.
     pub session: SessionId,
@@ -30,6 +31,7 @@ pub struct Session {
 
 /// What the servers report about the client of a session. `None` for what no server reported.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientInfo {
     /// The address of the client, such as `10.2.0.7:51234` or `[::1]:51234`.
     pub client: Option<String>,
@@ -48,6 +50,7 @@ pub struct ClientInfo {
 
 /// How one server was asked for its sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SessionSource {
     /// The server, as `HOST:PORT` of the connect string.
     pub server: String,
@@ -59,6 +62,7 @@ pub struct SessionSource {
 
 /// How a server reports its sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SourceKind {
     /// By HTTP, with its AdminServer.

@@ -6,6 +6,7 @@ use crate::{SessionId, Timestamp, Zxid};
 
 /// ZooKeeper's `Stat`, with its names in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Stat {
     /// The transaction that created the znode.
@@ -24,6 +25,7 @@ pub struct Stat {
     pub aversion: i32,
     /// The session that owns it, as a number in postcard; 0 for a persistent, container or TTL znode.
     #[serde(with = "owner")]
+    #[cfg_attr(feature = "schema", schemars(with = "SessionId"))]
     pub ephemeral_owner: i64,
     /// The size of its data in bytes.
     pub data_length: i32,

@@ -205,6 +205,7 @@ pub struct Overview {
 
 /// Sessions that wait for each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Deadlock {
     /// When the last one of them began to wait.
     pub since: crate::Timestamp,
@@ -218,6 +219,7 @@ pub struct Deadlock {
 
 /// The holder of a deadlock whose release affects the fewest waiters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Victim {
     /// Its session.
     pub session: SessionId,
@@ -233,6 +235,7 @@ pub struct Victim {
 
 /// One session of a deadlock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeadlockMember {
     /// The session.
     pub session: SessionId,
@@ -326,6 +329,7 @@ pub struct SessionList {
 
 /// One session with everything that ends with it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SessionDetail<S = Option<Box<Session>>> {
     /// The session. `None` if it owns no ephemeral znode and no server knows it.
     pub session: S,
@@ -341,6 +345,7 @@ pub struct SessionDetail<S = Option<Box<Session>>> {
 
 /// A contender with its lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockMembership {
     /// The lock.
     pub lock: ZnodePath,
@@ -354,6 +359,7 @@ pub struct LockMembership {
 
 /// Which sessions wait for each other.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitGraph {
     /// The sessions that hold contended locks or wait for them, those that block the most first.
     pub sessions: Vec<WaitNode>,
@@ -367,6 +373,7 @@ pub struct WaitGraph {
 
 /// One session in the graph.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitNode {
     /// The id of the session.
     pub session: SessionId,
@@ -388,6 +395,7 @@ pub struct WaitNode {
 
 /// One session that waits for another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitEdge {
     /// The session that waits.
     pub waiter: SessionId,
@@ -410,6 +418,7 @@ impl WaitGraph {
 
 /// The findings of one code, or all.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FindingList {
     /// The number of findings of the code, regardless of the limit.
     pub total: u32,

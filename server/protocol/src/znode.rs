@@ -15,6 +15,7 @@ pub struct Bytes(pub Vec<u8>);
 
 /// One child in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Child {
     /// Its name.
     pub name: String,
@@ -46,6 +47,7 @@ pub struct Child {
 
 /// How the children of a znode are sorted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ChildSort {
     /// By name.
@@ -65,6 +67,7 @@ pub enum ChildSort {
 
 /// One znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Node {
     /// Its path.
     pub path: ZnodePath,
@@ -86,6 +89,7 @@ pub struct Node {
 
 /// The lock or queue to which a znode belongs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PartOf {
     /// The path of the lock or queue.
     pub path: ZnodePath,
@@ -97,6 +101,7 @@ pub struct PartOf {
 
 /// One entry of an ACL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AclEntry {
     /// `world`, `digest`, `sasl`, `x509`, `ip`, `auth` or a custom scheme of the server.
     pub scheme: String,

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::{Path, State};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage};
 use zooscope_protocol::{Bytes, RefusalCode, Timestamp};
@@ -22,7 +23,7 @@ const MAX_FILTER_CHARS: usize = 200;
 const MAX_KINDS: usize = 32;
 
 /// The filters of the log.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct AuditQuery {
     after: Option<u64>,
@@ -39,7 +40,7 @@ pub(super) struct AuditQuery {
     format: Option<export::Format>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum Granularity {
     /// All entries.

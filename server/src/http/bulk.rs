@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::extract::Path;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::bulk::{BulkPlanBody, BulkProgress, BulkRequest};
@@ -28,7 +29,7 @@ pub(super) async fn execute(
 }
 
 /// `?after=&limit=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ProgressQuery {
     after: Option<u32>,

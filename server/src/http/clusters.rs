@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::response::Response;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::api::{ClusterBody, JournalPage};
@@ -23,7 +24,7 @@ pub(super) async fn list(State(app): State<App>, principal: Principal) -> Json<V
 }
 
 /// `?after=&path=&limit=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct EventsQuery {
     #[serde(default)]

@@ -1,6 +1,7 @@
 //! The contention map.
 
 use axum::Json;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::history::{ContentionBy, ContentionMap};
 use zooscope_protocol::{RefusalCode, Timestamp};
@@ -14,7 +15,7 @@ use crate::telemetry::error_chain;
 const DEFAULT_RANGE_MS: i64 = 60 * 60 * 1_000;
 
 /// `?from=&to=&by=&limit=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ContentionParameters {
     from: Option<Timestamp>,

@@ -6,6 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use axum::{Json, RequestPartsExt};
 use futures::StreamExt;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use zooscope_protocol::{RefusalCode, Timestamp, View, ZnodePath};
@@ -30,14 +31,14 @@ pub(super) struct Query<T>(pub(super) T);
 pub(super) struct Body<T, const MAX_BYTES: usize = MAX_BODY_BYTES>(pub(super) T);
 
 /// `?path=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PathQuery {
     pub(super) path: String,
 }
 
 /// `?at=`, a time in the past.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TimeQuery {
     pub(super) at: Option<Timestamp>,

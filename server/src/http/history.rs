@@ -1,6 +1,7 @@
 //! What was recorded: the period, the changes of locks, and who held and awaited each lock.
 
 use axum::Json;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::history::{HistoryStep, LockTimeline, RecordedPeriod};
 use zooscope_protocol::{RefusalCode, Timestamp};
@@ -15,7 +16,7 @@ pub(super) async fn period(cluster: VisibleCluster) -> Json<RecordedPeriod> {
 }
 
 /// `?at=&to=&path=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct StepQuery {
     at: Timestamp,
@@ -33,7 +34,7 @@ pub(super) async fn step(
 }
 
 /// `?path=&from=&to=&limit=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TimelineQuery {
     path: String,

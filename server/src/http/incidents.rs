@@ -8,6 +8,7 @@ use axum::Json;
 use axum::extract::Path;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::escape::escape_invisible;
@@ -30,7 +31,7 @@ const ACTION_DELAY_MS: i64 = 10_000;
 const MAX_MUTE_MINUTES: u32 = 7 * 24 * 60;
 
 /// `?open=&path=&before=&limit=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct IncidentsQuery {
     open: Option<bool>,

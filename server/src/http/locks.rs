@@ -1,6 +1,7 @@
 //! Locks, and the pages of sorted lists.
 
 use axum::Json;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_model::views::ListPosition;
 use zooscope_protocol::api::{LockBody, Page};
@@ -16,7 +17,7 @@ use crate::clock;
 const LISTED_MEMBERS: usize = 100;
 
 /// `?q=&sort=&limit=&after=&at=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ListQuery<Sort> {
     #[serde(default)]
@@ -79,7 +80,7 @@ pub(super) fn page<'a>(
 }
 
 /// `?path=&at=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct LockQuery {
     path: String,

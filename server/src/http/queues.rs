@@ -1,6 +1,7 @@
 //! Queues and their items.
 
 use axum::Json;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::{Page, QueueBody};
 use zooscope_protocol::queue::QueueSort;
@@ -42,7 +43,7 @@ pub(super) async fn get(
 }
 
 /// `?path=&after=&limit=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ItemsQuery {
     path: String,

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use axum::Json;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::runtime::Handle;
 use zooscope_model::SearchQuery;
@@ -19,7 +20,7 @@ const MAX_SEARCHES: usize = 4;
 const MAX_SEARCHES_PER_USER: usize = 2;
 
 /// `?q=&all_data=&after=&limit=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SearchParameters {
     q: String,

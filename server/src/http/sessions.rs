@@ -1,6 +1,7 @@
 //! ZooKeeper sessions, the wait graph and findings.
 
 use axum::Json;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 use zooscope_protocol::session::SessionSource;
@@ -12,7 +13,7 @@ use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit};
 use crate::clock;
 
 /// `?q=&limit=&at=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ListQuery {
     #[serde(default)]
@@ -36,7 +37,7 @@ pub(super) async fn list(
 }
 
 /// `?session=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SessionQuery {
     session: String,
@@ -81,7 +82,7 @@ pub(super) async fn waits(
 }
 
 /// `?code=&limit=&at=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FindingsQuery {
     code: Option<String>,

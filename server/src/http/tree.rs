@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_model::views::ChildPage;
 use zooscope_protocol::api::{ChildrenBody, Page, ZnodeValue};
@@ -20,7 +21,7 @@ const MAX_DATA_BYTES: usize = 1024 * 1024;
 const MAX_VALUES: usize = 1_000;
 
 /// `?path=&bytes=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeQuery {
     path: String,
@@ -106,7 +107,7 @@ async fn read_node(cluster: &VisibleCluster, path: &ZnodePath) -> Result<Node, P
 }
 
 /// `?path=&q=&sort=&values=&after=&limit=`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ChildrenQuery {
     path: String,

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_model::{Declarations, Declared, Record, RecordedMoment, RecordedZnode};
 use zooscope_protocol::history::ContenderEnd;
@@ -26,7 +27,7 @@ pub(super) struct ZnodeRecord {
 }
 
 /// In which direction the nearest change is searched.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
     Next,

@@ -9,6 +9,7 @@ use crate::{Bytes, Timestamp, ZnodePath};
 
 /// Replace an item by a new one with the same data and ACL.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Requeue {
     /// The item.
@@ -28,6 +29,7 @@ pub struct Requeue {
 
 /// An end of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueEnd {
     /// After all others with the same priority or time.
@@ -48,6 +50,7 @@ pub enum Due {
 
 /// Return an item that a consumer has taken to the queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct GiveBack {
     /// The item.
@@ -63,6 +66,7 @@ pub struct GiveBack {
 
 /// The position of a returned item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ReturnPosition {
     /// Its old position.
@@ -74,6 +78,7 @@ pub enum ReturnPosition {
 
 /// Move an item to the dead letters, with its origin and the reason of the execution.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeadLetter {
     /// The item.
@@ -87,6 +92,7 @@ pub struct DeadLetter {
 
 /// Put a new item into a queue, in the format of its recipe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Put {
     /// The queue.
@@ -106,6 +112,7 @@ pub struct Put {
 
 /// Restore the znodes that an action deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Restore {
     /// The entry of the action in the audit log.
@@ -114,6 +121,7 @@ pub struct Restore {
 
 /// Several actions of one kind in one transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
     /// At most [`Batch::MAX_ACTIONS`], each about another znode.

@@ -10,6 +10,7 @@ use crate::{AclEntry, Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
 /// What an action will do. It depends only on the action and the state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Plan {
     /// SHA-256 of the cluster, the action, the steps and the guards, in hexadecimal. Warnings and effects are left out, so that
     /// one more waiter does not invalidate the plan.
@@ -37,6 +38,7 @@ pub struct Plan {
 
 /// A znode that is left out, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExcludedZnode {
     /// Its path.
     pub path: ZnodePath,
@@ -48,6 +50,7 @@ pub struct ExcludedZnode {
 
 /// One operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum Step {
     /// Write the parent's own data back to it, before the transaction. The transaction then checks the new version, which fails
@@ -171,6 +174,7 @@ pub enum Step {
 
 /// A sentence with a stable code.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PlanMessage {
     /// The code, for programs.
     pub code: String,
@@ -180,6 +184,7 @@ pub struct PlanMessage {
 
 /// What the operator types to confirm.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Confirmation {
     /// What to type, such as `the name of the lock`.
     pub what: String,
@@ -189,6 +194,7 @@ pub struct Confirmation {
 
 /// A znode that must exist.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExpectedZnode {
     /// Its path.
     pub path: ZnodePath,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Why an action was refused. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[error("{detail}")]
 pub struct Refusal {
     /// The reason, for programs.
@@ -14,6 +15,7 @@ pub struct Refusal {
 
 /// The `code` of every problem and of every refused frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RefusalCode {
     /// The request is invalid. The detail says where.

@@ -7,6 +7,7 @@ use crate::{AclEntry, Bytes, ZnodePath};
 
 /// Create a znode. Its missing parents are created too, without data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Create {
     /// Its path. ZooKeeper appends a number to that of a sequential znode.
@@ -21,6 +22,7 @@ pub struct Create {
 
 /// The type of a new znode. Ephemeral znodes are missing, because they would be deleted when the console's session ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CreateMode {
     /// It exists until it is deleted.
@@ -37,6 +39,7 @@ pub enum CreateMode {
 
 /// Replace the data of a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetData {
     /// The znode, with the version that the operator has seen.
@@ -48,6 +51,7 @@ pub struct SetData {
 
 /// Replace the ACL of a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetAcl {
     /// The znode.

@@ -4,6 +4,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::AuditEntry;
 
@@ -24,7 +25,7 @@ const COLUMNS: [&str; 21] = [
     "reason", "ticket", "czxid", "version", "session", "outcome", "detail", "created", "plan", "hash",
 ];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Format {
     Csv,

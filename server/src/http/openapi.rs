@@ -1,0 +1,243 @@
+//! Builds the routes of the API together with their OpenAPI document. Parameters and bodies come from the types of the handlers.
+
+use axum::extract::{Path, Request, State};
+use axum::handler::Handler;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use axum::routing::{MethodFilter, on};
+use axum::{Extension, Json, Router};
+use schemars::generate::SchemaSettings;
+use schemars::{JsonSchema, SchemaGenerator};
+use serde_json::{Value, json};
+use zooscope_protocol::api;
+
+use super::Problem;
+use super::extractors::{Body, Query};
+use crate::VERSION;
+use crate::app::{App, ClusterContext, VisibleCluster};
+use crate::auth::Principal;
+
+const JSON: &str = "application/json";
+
+/// Routes below `/api/v1`.
+#[derive(Default)]
+pub(super) struct Routes {
+    pub(super) router: Router<App>,
+    routes: Vec<Route>,
+}
+
+type Description = Box<dyn Fn(&mut Operation<'_>)>;
+
+struct Route {
+    method: &'static str,
+    path: &'static str,
+    summary: &'static str,
+    descriptions: Vec<Description>,
+}
+
+/// The part of the document about one route.
+pub(super) struct Operation<'a> {
+    schemas: &'a mut SchemaGenerator,
+    parameters: Vec<Value>,
+    fields: Value,
+}
+
+impl Operation<'_> {
+    fn add_response(&mut self, status: StatusCode) -> &mut Value {
+        let response = &mut self.fields["responses"][status.as_str()];
+        response["description"] = status.canonical_reason().into();
+        response
+    }
+
+    fn add_json_response<T: JsonSchema>(&mut self, status: StatusCode) {
+        let schema = self.schemas.subschema_for::<T>();
+        self.add_response(status)["content"][JSON] = json!({ "schema": schema });
+    }
+}
+
+macro_rules! method {
+    ($name:ident, $filter:ident) => {
+        pub(super) fn $name<H, T: 'static, Arguments: 'static>(
+            mut self,
+            path: &'static str,
+            handler: H,
+            summary: &'static str,
+        ) -> Self
+        where
+            H: Handler<T, App> + DescribeHandler<Arguments>,
+        {
+            self.router = self.router.route(path, on(MethodFilter::$filter, handler));
+            let descriptions: Vec<Description> = vec![Box::new(H::describe)];
+            self.routes.push(Route { method: stringify!($name), path, summary, descriptions });
+            self
+        }
+    };
+}
+
+impl Routes {
+    method!(get, GET);
+    method!(post, POST);
+    method!(put, PUT);
+    method!(delete, DELETE);
+
+    /// Describes a response of the last route. Needed if its handler returns a plain `Response`.
+    pub(super) fn returns<T: JsonSchema>(self, status: StatusCode) -> Self {
+        self.describe_last(Box::new(move |operation| operation.add_json_response::<T>(status)))
+    }
+
+    /// The same for a file, or for a response without a body.
+    pub(super) fn returns_media(self, status: StatusCode, media_types: &'static [&str]) -> Self {
+        self.describe_last(Box::new(move |operation| {
+            let response = operation.add_response(status);
+            media_types.iter().for_each(|media_type| response["content"][media_type] = json!({}));
+        }))
+    }
+
+    fn describe_last(mut self, description: Description) -> Self {
+        if let Some(route) = self.routes.last_mut() {
+            route.descriptions.push(description);
+        }
+        self
+    }
+}
+
+impl Route {
+    fn operation(&self, schemas: &mut SchemaGenerator) -> Value {
+        let Self { method, path, summary, .. } = self;
+        let names = path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
+        let in_path =
+            |name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}});
+        let mut parameters: Vec<Value> = names.map(in_path).collect();
+        if *method != "get" {
+            let schema = json!({"type": "string", "enum": ["1"]});
+            parameters
+                .push(json!({"name": api::CSRF_HEADER, "in": "header", "required": true, "schema": schema}));
+        }
+        let name = path.trim_start_matches("/clusters/{cluster}").replace(['/', '-', '.'], "_");
+        let problem =
+            json!({"application/problem+json": {"schema": schemas.subschema_for::<api::Problem>()}});
+        let fields = json!({
+            "operationId": format!("{method}{}", name.replace('{', "by_").replace('}', "")),
+            "summary": summary,
+            "responses": {"4XX": {"description": "Refused", "content": problem}, "5XX": {"description": "Failed", "content": problem}},
+        });
+        let mut operation = Operation { schemas, parameters, fields };
+        self.descriptions.iter().for_each(|describe| describe(&mut operation));
+        operation.fields["parameters"] = operation.parameters.into();
+        operation.fields
+    }
+}
+
+pub(super) fn document(app: &App, protected: &Routes, public: &Routes) -> Value {
+    let settings = SchemaSettings::draft2020_12()
+        .with(|settings| settings.definitions_path = "/components/schemas".into());
+    let (mut schemas, mut paths) = (settings.into_generator(), json!({}));
+    for route in protected.routes.iter().chain(&public.routes) {
+        paths[route.path][route.method] = route.operation(&mut schemas);
+    }
+    for route in &public.routes {
+        paths[route.path][route.method]["security"] = json!([]);
+    }
+    json!({
+        "openapi": "3.1.0",
+        "info": {"title": "Zooscope", "version": VERSION},
+        "servers": [{"url": format!("{}/api/v1", app.config.listen.base_path)}],
+        "security": [{"token": []}, {"session": []}],
+        "paths": paths,
+        "components": {
+            "schemas": schemas.take_definitions(true),
+            "securitySchemes": {
+                "token": {"type": "http", "scheme": "bearer"},
+                "session": {"type": "apiKey", "in": "cookie", "name": app.authenticator.cookies.session_name()},
+            },
+        },
+    })
+}
+
+/// An argument or a result of a handler.
+pub(super) trait Describe {
+    fn describe(_: &mut Operation<'_>) {}
+}
+
+impl Describe for ClusterContext {}
+impl Describe for VisibleCluster {}
+impl Describe for Principal {}
+impl Describe for HeaderMap {}
+impl Describe for Request {}
+impl Describe for Response {}
+impl Describe for State<App> {}
+impl<T> Describe for Extension<T> {}
+impl<T> Describe for Path<T> {}
+
+impl<T: JsonSchema> Describe for Query<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        let object = T::json_schema(operation.schemas).to_value();
+        for (name, schema) in object["properties"].as_object().into_iter().flatten() {
+            let required = object["required"].as_array().is_some_and(|names| names.contains(&json!(name)));
+            let schema = without_null(schema.clone());
+            operation
+                .parameters
+                .push(json!({"name": name, "in": "query", "required": required, "schema": schema}));
+        }
+    }
+}
+
+/// A query cannot contain null: an optional parameter is left out.
+fn without_null(mut schema: Value) -> Value {
+    if let Some(plain) = schema["type"].get(0).cloned() {
+        schema["type"] = plain;
+    }
+    if let Some(fields) = schema.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    schema["anyOf"].get(0).cloned().unwrap_or(schema)
+}
+
+impl<T: JsonSchema, const MAX_BYTES: usize> Describe for Body<T, MAX_BYTES> {
+    fn describe(operation: &mut Operation<'_>) {
+        let schema = operation.schemas.subschema_for::<T>();
+        operation.fields["requestBody"] = json!({"required": true, "content": {JSON: {"schema": schema}}});
+    }
+}
+
+impl<T: JsonSchema> Describe for Json<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.add_json_response::<T>(StatusCode::OK);
+    }
+}
+
+impl Describe for StatusCode {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.add_response(Self::NO_CONTENT);
+    }
+}
+
+impl<T: Describe> Describe for Result<T, Problem> {
+    fn describe(operation: &mut Operation<'_>) {
+        T::describe(operation);
+    }
+}
+
+pub(super) trait DescribeHandler<Arguments> {
+    fn describe(operation: &mut Operation<'_>);
+}
+
+macro_rules! describe_handler {
+    ($($argument:ident),+) => {
+        impl<H, F, $($argument: Describe),+> DescribeHandler<($($argument,)+)> for H
+        where
+            H: FnOnce($($argument),+) -> F,
+            F: Future<Output: Describe>,
+        {
+            fn describe(operation: &mut Operation<'_>) {
+                $(<$argument as Describe>::describe(operation);)+
+                <F::Output as Describe>::describe(operation);
+            }
+        }
+    };
+}
+
+describe_handler!(A);
+describe_handler!(A, B);
+describe_handler!(A, B, C);
+describe_handler!(A, B, C, D);
