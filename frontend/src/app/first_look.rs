@@ -14,7 +14,7 @@ pub(crate) fn FirstLookBanner() -> impl IntoView {
     let is_plain = window().location().protocol().is_ok_and(|protocol| protocol == "http:");
     let banner = move || {
         view! {
-            <section class="banner" aria-label="Access" data-testid="first-look">
+            <section class="page-banner" aria-label="Access" data-testid="first-look">
                 <p class="grow">
                     <span class="strong">{is_plain.then_some("This connection is not encrypted. ")}</span>
                     "You have read-only access."

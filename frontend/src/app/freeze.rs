@@ -24,7 +24,7 @@ pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoV
     dynamic(move || {
         reason.get().map(|reason| {
             view! {
-                <div class="banner" role="alert" data-testid="frozen">
+                <div class="page-banner" role="alert" data-testid="frozen">
                     {icon(Icon::STOP)}
                     <p class="grow">
                         <span class="strong">"All actions are stopped"</span> " · " {prose(&reason)}
