@@ -8,6 +8,7 @@ mod timestamps;
 
 use std::time::{Duration, UNIX_EPOCH};
 
+pub use zooscope_protocol::duration::format_duration;
 pub use zooscope_protocol::escape::escape_invisible;
 
 pub use self::bytes::*;
@@ -20,23 +21,6 @@ pub use self::timestamps::*;
 pub const UNKNOWN: &str = "–";
 
 const LAST_MILLIS_OF_9999: i64 = 253_402_300_799_999;
-
-/// `0.4 s`, `42 s`, `2m 14s`, `3h 05m` or `4d 11h`.
-pub fn format_duration(millis: u64) -> String {
-    let seconds = millis / 1000;
-    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
-    if millis < 10_000 {
-        format!("{}.{} s", seconds, millis % 1000 / 100)
-    } else if minutes == 0 {
-        format!("{seconds} s")
-    } else if hours == 0 {
-        format!("{minutes}m {:02}s", seconds % 60)
-    } else if days == 0 {
-        format!("{hours}h {:02}m", minutes % 60)
-    } else {
-        format!("{days}d {:02}h", hours % 24)
-    }
-}
 
 /// Like [`format_duration`], without tenths of a second. For values that update once a second.
 pub fn format_duration_seconds(millis: u64) -> String {

@@ -1,10 +1,10 @@
-//! The client for requests to systems that the configuration names: the OpenID provider, and receivers of alerts.
+//! The client for requests to the OpenID provider, to receivers of alerts, and from the command line to a console.
 
 use std::time::Duration;
 
 use crate::telemetry::error_chain;
 
-pub(crate) fn new() -> Result<reqwest::Client, String> {
+pub fn new() -> Result<reqwest::Client, String> {
     // reqwest uses the default crypto provider of the process. An error means that it is already installed.
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder()

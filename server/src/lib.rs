@@ -8,7 +8,7 @@ pub mod auth;
 pub mod clock;
 pub mod config;
 pub mod http;
-mod http_client;
+pub mod http_client;
 pub mod lease;
 pub mod metrics;
 pub mod mirror;
@@ -160,7 +160,7 @@ async fn terminated() {
 }
 
 /// Stops the tasks of the console and waits for them.
-pub async fn shut_down(app: &App) {
+async fn shut_down(app: &App) {
     app.stop.cancel();
     app.tasks.close();
     if tokio::time::timeout(SHUTDOWN_TIMEOUT, app.tasks.wait()).await.is_err() {

@@ -1,24 +1,30 @@
 //! The `zooscope` program.
 //!
-//! Exit codes: 0 success, 1 a failure at run time, 2 wrong usage or configuration.
+//! Exit codes: 0 success, 1 a failure at run time, 2 wrong usage or configuration, 3 for `findings --fail-on`.
+
+mod cli;
 
 use std::io::IsTerminal as _;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use zooscope::alerts::send_test;
+use zooscope::app::App;
 use zooscope::audit::{ExpectedEntry, VerifiedLog, verify};
 use zooscope::auth::password::Phc;
-use zooscope::config::{self, Config};
+use zooscope::config::{self, Config, Setting};
 use zooscope::telemetry;
 use zooscope_demo::ClientLog;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_demo::zookeeper::{self, PrivateZooKeeper};
 use zooscope_protocol::AuthMode;
+
+use crate::cli::{Failure, print};
 
 /// Returns the memory of a tree that shrinks to the operating system. The allocator of the C library keeps it.
 #[global_allocator]
@@ -26,7 +32,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// A web console for the locks and queues in Apache ZooKeeper.
 #[derive(Debug, Parser)]
-#[command(name = "zooscope", version, args_conflicts_with_subcommands = true)]
+#[command(name = "zooscope", version = VERSION, args_conflicts_with_subcommands = true)]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -38,8 +44,18 @@ struct Cli {
 enum Command {
     /// Serve the console (default).
     Serve(config::Flags),
+    #[command(flatten)]
+    Client(cli::Command),
     /// Start a private ZooKeeper, clients that use it, and the console.
     Demo(DemoFlags),
+    /// Run only the clients of the demo. They write below /app and /jobs, so use a ZooKeeper for tests.
+    DemoClients {
+        /// The ZooKeeper, as HOST:PORT.
+        #[arg(long, value_name = "CONNECT")]
+        zookeeper: String,
+    },
+    /// Print the configuration in force and the source of each value, without secrets.
+    Config(config::Flags),
     /// Hash a password for `[[auth.user]]`. Reads it from the terminal or from the first line of the standard input.
     HashPassword,
     /// Check and summarize the configuration.
@@ -49,6 +65,11 @@ enum Command {
     /// Work with the audit log.
     #[command(subcommand)]
     Audit(AuditCommand),
+    /// Print the completions for a shell.
+    Completions { shell: clap_complete::Shell },
+    /// Write the man pages into a folder.
+    #[command(hide = true)]
+    Man { folder: PathBuf },
 }
 
 #[derive(Debug, Subcommand)]
@@ -93,37 +114,18 @@ struct DemoFlags {
     python: Option<PathBuf>,
 }
 
-/// Why the program failed, and its exit code.
-struct Failure(u8, String);
-
-impl Failure {
-    fn usage(why: String) -> Self {
-        Self(2, why)
-    }
-}
-
-impl From<config::Error> for Failure {
-    fn from(error: config::Error) -> Self {
-        Self::usage(telemetry::error_chain(&error))
-    }
-}
-
-impl From<anyhow::Error> for Failure {
-    fn from(error: anyhow::Error) -> Self {
-        Self(1, format!("{error:#}"))
-    }
-}
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("BUILD_COMMIT"), ")");
 
 fn main() -> ExitCode {
     // Exits with 2 if a flag is wrong.
     let cli = Cli::parse();
-    telemetry::start();
+    telemetry::start(matches!(cli.command, Some(Command::Client(_))));
     protect_memory();
     match run(cli.command.unwrap_or(Command::Serve(cli.serve))) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failure(code, why)) => {
-            eprintln!("zooscope: {why}");
-            ExitCode::from(code)
+        Err(Failure { exit_code, message }) => {
+            eprintln!("zooscope: {message}");
+            ExitCode::from(exit_code)
         }
     }
 }
@@ -132,6 +134,17 @@ fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Serve(flags) => block_on(serve(Config::load(&flags)?))?,
         Command::Demo(flags) => block_on(run_demo(flags))?,
+        Command::Client(command) => block_on(cli::run(command))?,
+        Command::DemoClients { zookeeper } => block_on(run_demo_clients(zookeeper))?,
+        Command::Config(flags) => print_settings(&Config::load(&flags)?)?,
+        Command::Completions { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "zooscope", &mut script);
+            print(script)?;
+        }
+        Command::Man { folder } => {
+            clap_mangen::generate_to(Cli::command(), folder).context("cannot write the man pages")?
+        }
         Command::HashPassword => println!("{}", hash_password().map_err(Failure::usage)?.as_str()),
         Command::CheckConfig(flags) => print_summary(&Config::load(&flags)?),
         Command::TestAlert(flags) => {
@@ -159,7 +172,7 @@ fn protect_memory() {
 }
 
 fn print_summary(config: &Config) {
-    println!("listen on {}", console_url(config, config.listen.address));
+    println!("listen on {}", config.listen.url(config.listen.address));
     println!("{}", describe_auth_mode(config));
     for cluster in &config.clusters {
         println!("cluster `{}` at {}", cluster.name, cluster.mirror_access.connect);
@@ -175,8 +188,9 @@ fn print_summary(config: &Config) {
     }
 }
 
-fn console_url(config: &Config, address: std::net::SocketAddr) -> String {
-    format!("{}://{address}", if config.listen.has_certificate() { "https" } else { "http" })
+fn print_settings(config: &Config) -> Result<(), Failure> {
+    let line = |Setting { key, value, source }| format!("{:60} # {source}\n", format!("{key} = {value}"));
+    print(config.settings()?.into_iter().map(line).collect::<String>()).map(drop)
 }
 
 fn describe_auth_mode(config: &Config) -> String {
@@ -186,6 +200,9 @@ fn describe_auth_mode(config: &Config) -> String {
             config.auth.loopback_role
         ),
         AuthMode::Static => format!("{} local users sign in with a password", config.auth.users.len()),
+        AuthMode::Key => {
+            "a one-time key gives read-only access; for actions, configure `[auth]` and `[tls]`".to_owned()
+        }
         AuthMode::Proxy => "a trusted proxy authenticates users".to_owned(),
         AuthMode::Oidc | AuthMode::Token => "users sign in with the OpenID provider".to_owned(),
     }
@@ -237,23 +254,50 @@ async fn test_alert(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn block_on(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
-    tokio::runtime::Runtime::new()?.block_on(work)
+fn block_on<E: Into<Failure>>(work: impl Future<Output = Result<(), E>>) -> Result<(), Failure> {
+    tokio::runtime::Runtime::new().context("cannot start threads")?.block_on(work).map_err(Into::into)
 }
 
-async fn serve(config: Config) -> anyhow::Result<()> {
+async fn serve(config: Config) -> Result<(), zooscope::Error> {
     // Without a handler, the process would end when a file reaches the size limit. With it, the write fails.
     let _file_size = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()));
-    let (https, auth_mode) = (config.listen.has_certificate(), describe_auth_mode(&config));
-    let ready = move |address| {
-        println!("listening on {}://{address}", if https { "https" } else { "http" });
-        println!("{auth_mode}");
+    zooscope::run(config, announce).await
+}
+
+fn announce(app: &App, address: SocketAddr) {
+    let listen = &app.config.listen;
+    println!("listening on {}", listen.url(address));
+    println!("{}", describe_auth_mode(&app.config));
+    if app.config.auth.mode != AuthMode::Key {
+        return;
+    }
+    // A container does not know the address at which it is published.
+    let url = if address.ip().is_unspecified() {
+        listen.url(format!("localhost:{}", address.port()))
+    } else {
+        listen.url(address)
     };
-    zooscope::run(config, ready, shutdown_signal()).await?;
+    let mut keys = app.authenticator.one_time_keys();
+    keys.mark_changed();
+    tokio::spawn(async move {
+        while keys.changed().await.is_ok() {
+            let link = format!("{url}/?key={}", keys.borrow_and_update().expose());
+            print(format!(
+                "\n  Open {link}\n  This link works once, with any name or address of this machine.\n\n"
+            ))
+            .ok();
+        }
+    });
+}
+
+async fn run_demo_clients(zookeeper: String) -> anyhow::Result<()> {
+    let workload = Workload::start(workload::Options::new(zookeeper, ClientLog::to_stdout()?)).await;
+    zooscope::interrupted().await;
+    workload.stop().await;
     Ok(())
 }
 
-async fn run_demo(flags: DemoFlags) -> anyhow::Result<()> {
+async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
     let folder = tempfile::tempdir().context("cannot create the demo's folder")?;
     let data_dir = flags.data_dir.unwrap_or_else(|| folder.path().to_owned());
     let log_path = flags.client_log.unwrap_or_else(|| data_dir.join("clients.jsonl"));
@@ -280,32 +324,16 @@ async fn run_demo(flags: DemoFlags) -> anyhow::Result<()> {
     };
     let result = match Config::load(&flags) {
         Ok(config) => {
-            let auth_mode = describe_auth_mode(&config);
-            let ready = |address| {
-                println!("listening on http://{address}");
-                println!("{auth_mode}");
+            let ready = |app: &App, address| {
+                announce(app, address);
                 println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");
                 println!("  The clients log what they do to {}\n", log_path.display());
             };
-            zooscope::run(config, ready, shutdown_signal()).await.map_err(Into::into)
+            zooscope::run(config, ready).await.map_err(Into::into)
         }
         Err(error) => Err(error.into()),
     };
     workload.stop().await;
     zookeeper.stop().await;
     result
-}
-
-/// Waits for SIGINT or SIGTERM.
-async fn shutdown_signal() {
-    let terminate = async {
-        match signal(SignalKind::terminate()) {
-            Ok(mut signal) => drop(signal.recv().await),
-            Err(_) => std::future::pending().await,
-        }
-    };
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        () = terminate => {}
-    }
 }

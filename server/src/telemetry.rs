@@ -9,9 +9,10 @@ use tracing_subscriber::EnvFilter;
 /// The ZooKeeper client would log each failed attempt with the address of the internal relay.
 const DEFAULT_FILTER: &str = "warn,zooscope=info,zookeeper_client=error";
 
-/// `ZOOSCOPE_LOG` sets the filter, such as `info,zooscope=debug`.
-pub fn start() {
-    let filter = EnvFilter::try_from_env("ZOOSCOPE_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
+/// `ZOOSCOPE_LOG` sets the filter, such as `info,zooscope=debug`. A quiet program logs nothing by default.
+pub fn start(is_quiet: bool) {
+    let default = if is_quiet { "off" } else { DEFAULT_FILTER };
+    let filter = EnvFilter::try_from_env("ZOOSCOPE_LOG").unwrap_or_else(|_| EnvFilter::new(default));
     let colours = std::io::stderr().is_terminal();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)

@@ -9,6 +9,7 @@ pub mod bulk;
 pub mod cluster;
 pub mod codec;
 pub mod delta;
+pub mod duration;
 pub mod escape;
 pub mod event;
 pub mod finding;

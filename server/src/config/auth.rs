@@ -304,7 +304,7 @@ pub(crate) mod tests {
 
     pub(crate) fn check(toml: &str) -> Result<Auth, String> {
         let table: AuthTable = toml::from_str(toml).map_err(|error| error.to_string())?;
-        table.parse().map_err(|error| error.to_string())
+        table.parse(AuthMode::None).map_err(|error| error.to_string())
     }
 
     #[test]

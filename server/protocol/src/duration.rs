@@ -1,0 +1,18 @@
+//! Durations as the site and the command line write them.
+
+/// `0.4 s`, `42 s`, `2m 14s`, `3h 05m` or `4d 11h`.
+pub fn format_duration(millis: u64) -> String {
+    let seconds = millis / 1000;
+    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    if millis < 10_000 {
+        format!("{}.{} s", seconds, millis % 1000 / 100)
+    } else if minutes == 0 {
+        format!("{seconds} s")
+    } else if hours == 0 {
+        format!("{minutes}m {:02}s", seconds % 60)
+    } else if days == 0 {
+        format!("{hours}h {:02}m", minutes % 60)
+    } else {
+        format!("{days}d {:02}h", hours % 24)
+    }
+}

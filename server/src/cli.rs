@@ -1,0 +1,217 @@
+//! The commands for scripts and terminals. They are clients of the HTTP API, so they show and refuse the same as the site.
+
+mod actions;
+mod client;
+mod views;
+
+use std::io::{IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum};
+use zooscope::{config, telemetry};
+use zooscope_protocol::escape::escape_invisible;
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use self::actions::ActionFlags;
+use self::client::{Client, ConnectionFlags};
+
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    #[command(flatten)]
+    View(View),
+    /// Release a lock by force. Needs a running console.
+    Release {
+        /// The lock, or the znode of its holder.
+        #[arg(value_parser = ZnodePath::parse)]
+        path: ZnodePath,
+        /// Only release if this session holds the lock.
+        #[arg(long, value_name = "0x…")]
+        session: Option<zooscope_protocol::SessionId>,
+        #[command(flatten)]
+        flags: ActionFlags,
+    },
+    /// Move an item to the end of its queue. Needs a running console.
+    Requeue {
+        /// The znode of the item, or a queue for its first item.
+        #[arg(value_parser = ZnodePath::parse)]
+        path: ZnodePath,
+        #[command(flatten)]
+        flags: ActionFlags,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum View {
+    /// List the locks with their holders.
+    Locks(ViewFlags),
+    /// List the queues.
+    Queues(ViewFlags),
+    /// Show who holds a lock and who waits for it.
+    Who {
+        #[command(flatten)]
+        lock: PathFlags,
+        /// A moment in the past, such as 2026-01-31T03:12:00Z. Needs a running console.
+        #[arg(long, value_name = "TIME")]
+        at: Option<Timestamp>,
+    },
+    /// List the znodes below a path.
+    Tree {
+        #[command(flatten)]
+        root: PathFlags,
+        /// The number of levels. JSON has one level, as in the API.
+        #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..), conflicts_with = "json")]
+        depth: u8,
+    },
+    /// Print the data of a znode. Pipes and files get the exact bytes.
+    Get(PathFlags),
+    /// List the problems, the worst first.
+    Findings {
+        /// Exit with 3 if a problem has at least this severity.
+        #[arg(long, value_name = "SEVERITY")]
+        fail_on: Option<MinSeverity>,
+        #[command(flatten)]
+        flags: ViewFlags,
+    },
+    /// Show who held a lock earlier. Needs a running console.
+    History {
+        #[command(flatten)]
+        lock: PathFlags,
+        /// How far back, such as 30m or 2d.
+        #[arg(long, value_name = "DURATION", default_value = "1h")]
+        since: humantime::Duration,
+    },
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum MinSeverity {
+    Info,
+    Warn,
+    Critical,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PathFlags {
+    /// The path of the znode.
+    #[arg(value_parser = ZnodePath::parse)]
+    path: ZnodePath,
+    #[command(flatten)]
+    flags: ViewFlags,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ViewFlags {
+    /// Print the JSON of the API on one line, with all pages merged.
+    #[arg(long)]
+    json: bool,
+    /// Print again after each change, at most once a second.
+    #[arg(long)]
+    watch: bool,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+/// Why the program failed.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) exit_code: u8,
+    pub(crate) message: String,
+}
+
+impl Failure {
+    pub(crate) fn runtime(message: impl Into<String>) -> Self {
+        Self { exit_code: 1, message: message.into() }
+    }
+
+    pub(crate) fn usage(message: impl Into<String>) -> Self {
+        Self { exit_code: 2, message: message.into() }
+    }
+}
+
+impl From<config::Error> for Failure {
+    fn from(error: config::Error) -> Self {
+        Self::usage(telemetry::error_chain(&error))
+    }
+}
+
+impl From<zooscope::Error> for Failure {
+    fn from(error: zooscope::Error) -> Self {
+        Self::usage(telemetry::error_chain(&error))
+    }
+}
+
+impl From<anyhow::Error> for Failure {
+    fn from(error: anyhow::Error) -> Self {
+        Self::runtime(format!("{error:#}"))
+    }
+}
+
+pub(crate) async fn run(command: Command) -> Result<(), Failure> {
+    let view = match command {
+        Command::View(view) => view,
+        Command::Release { path, session, flags } => return actions::release(&path, session, &flags).await,
+        Command::Requeue { path, flags } => return actions::requeue(&path, &flags).await,
+    };
+    let (flags, needs_console) = match &view {
+        View::Locks(flags) | View::Queues(flags) | View::Findings { flags, .. } => (flags, false),
+        View::Tree { root: znode, .. } | View::Get(znode) => (&znode.flags, false),
+        View::Who { lock, at } => (&lock.flags, at.is_some()),
+        View::History { lock, .. } => (&lock.flags, true),
+    };
+    let client = Client::connect(&flags.connection, needs_console).await?;
+    tokio::select! {
+        result = show(&client, &view, flags, needs_console) => result,
+        () = zooscope::interrupted() => if flags.watch { Ok(()) } else { Err(Failure::runtime("interrupted")) },
+    }
+}
+
+async fn show(client: &Client, view: &View, flags: &ViewFlags, is_past: bool) -> Result<(), Failure> {
+    const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
+    let mut shown = None;
+    loop {
+        let render = async {
+            if !is_past {
+                client.wait_until_live().await?;
+            }
+            views::render(client, view, flags.json).await
+        };
+        match render.await {
+            // For example, ZooKeeper deletes the directory of an idle lock.
+            Err(failure) if shown.is_some() => {
+                eprintln!("zooscope: {}", one_line(&failure.message));
+                shown = Some(Vec::new());
+            }
+            Err(failure) => return Err(failure),
+            Ok(views::Output { mut bytes, failure }) => {
+                if flags.watch && !flags.json {
+                    bytes.push(b'\n');
+                    if std::io::stdout().is_terminal() {
+                        bytes = [CLEAR_SCREEN, &bytes].concat();
+                    }
+                }
+                let has_reader = shown.as_ref() == Some(&bytes) || print(&bytes)?;
+                if !flags.watch || !has_reader || failure.is_some() {
+                    return failure.map_or(Ok(()), Err);
+                }
+                shown = Some(bytes);
+            }
+        }
+        tokio::time::sleep(WATCH_INTERVAL).await;
+    }
+}
+
+/// Returns `false` if the reader is gone, as after `| head`.
+pub(crate) fn print(bytes: impl AsRef<[u8]>) -> Result<bool, Failure> {
+    let mut output = std::io::stdout().lock();
+    match output.write_all(bytes.as_ref()).and_then(|()| output.flush()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(Failure::runtime(format!("cannot write the output: {error}"))),
+    }
+}
+
+/// Text from ZooKeeper must not control the terminal or imitate another row.
+fn one_line(text: &str) -> String {
+    escape_invisible(text).replace(['\n', '\r', '\t'], " ")
+}

@@ -1,0 +1,171 @@
+//! `release` and `requeue`: request a plan, show it, ask for what it requires, and execute it.
+
+use std::io::IsTerminal as _;
+
+use anyhow::Context as _;
+use clap::Args;
+use serde_json::json;
+use zooscope::secret::random_id;
+use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::api::{ApprovalRequired, ExecuteRequest, LockBody, Page, PlanBody};
+use zooscope_protocol::{Action, Item, Member, Node, Outcome, Plan, SessionId, Target, ZnodePath};
+
+use super::client::{Client, ConnectionFlags, from_json};
+use super::views::{cell, holder};
+use super::{Failure, one_line, print};
+
+#[derive(Debug, Args)]
+pub(crate) struct ActionFlags {
+    /// Only show the plan.
+    #[arg(long)]
+    dry_run: bool,
+    /// The reason for the audit log. A terminal asks for missing values.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+    /// The confirmation that the plan asks for, such as the name of the lock.
+    #[arg(long, value_name = "TEXT")]
+    confirm: Option<String>,
+    /// The ticket, if a policy requires one.
+    #[arg(long, value_name = "ID")]
+    ticket: Option<String>,
+    /// Print the JSON of the API: the result, or with --dry-run the plan.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+pub(super) async fn release(
+    path: &ZnodePath,
+    session: Option<SessionId>,
+    flags: &ActionFlags,
+) -> Result<(), Failure> {
+    let (client, node) = connect(path, flags).await?;
+    let read_lock = async |path: &ZnodePath| {
+        from_json::<LockBody>(&client.get("locks/at", &[("path", path.as_str())]).await?)
+    };
+    let lock =
+        read_lock(node.part_of.as_ref().filter(|_| node.recipe.is_none()).map_or(path, |lock| &lock.path))
+            .await?
+            .lock;
+    let is_selected = |member: &&Member| {
+        (lock.path == *path || member.path == *path)
+            && session.is_none_or(|session| member.session == Some(session))
+    };
+    let target = match lock.holders.iter().filter(is_selected).collect::<Vec<_>>()[..] {
+        [holder] => Target::from(holder),
+        [] => {
+            return Err(Failure::runtime(
+                "the lock has no such holder; `zooscope who` lists its holders (not_holder)",
+            ));
+        }
+        _ => {
+            return Err(Failure::usage(
+                "the lock has several holders; choose one with --session, or name its znode",
+            ));
+        }
+    };
+    execute(&client, &Action::Release(target), flags).await?;
+    if !flags.dry_run
+        && !flags.json
+        && let Ok(LockBody { lock, .. }) = read_lock(&lock.path).await
+    {
+        print(if lock.held_by == 0 {
+            "The lock is free.\n".to_owned()
+        } else {
+            format!("Now held by {}.\n", holder(&lock))
+        })?;
+    }
+    Ok(())
+}
+
+pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
+    let (client, Node { path, stat, recipe, .. }) = connect(path, flags).await?;
+    let target = if recipe.is_some() {
+        let page: Page<Item> =
+            from_json(&client.get("queues/items", &[("path", path.as_str()), ("limit", "1")]).await?)?;
+        page.items.first().context("the queue is empty")?.into()
+    } else {
+        Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }
+    };
+    execute(&client, &Action::Requeue(target.into()), flags).await
+}
+
+async fn connect(path: &ZnodePath, flags: &ActionFlags) -> Result<(Client, Node), Failure> {
+    let client = Client::connect(&flags.connection, true).await?;
+    client.wait_until_live().await?;
+    let node = from_json(&client.get("node", &[("path", path.as_str()), ("bytes", "0")]).await?)?;
+    Ok((client, node))
+}
+
+async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Result<(), Failure> {
+    let answer = client.post("plans", &json!(action)).await?;
+    let body: PlanBody = from_json(&answer)?;
+    let description = describe(&body.plan, &client.cluster);
+    if flags.dry_run {
+        return print(if flags.json { format!("{answer}\n") } else { description }).map(drop);
+    }
+    eprintln!("{description}");
+    let tickets = &body.requirements.tickets;
+    let request = ExecuteRequest {
+        idempotency_key: random_id(),
+        reason: ask(&flags.reason, "--reason", "Reason")?,
+        ticket: match tickets[..] {
+            [] => flags.ticket.clone(),
+            _ => Some(ask(&flags.ticket, "--ticket", &format!("Ticket like {}", tickets.join(" and ")))?),
+        },
+        confirm: match body.confirmation() {
+            Some(confirmation) => ask(
+                &flags.confirm,
+                "--confirm",
+                &format!("Type {} to confirm", one_line(&confirmation.expected)),
+            )?,
+            None => String::new(),
+        },
+    };
+    let answer = client.post(&format!("plans/{}/execute", body.plan.digest), &json!(request)).await?;
+    if flags.json {
+        print(format!("{answer}\n"))?;
+    }
+    if from_json::<ApprovalRequired>(&answer).is_ok() {
+        return Err(Failure::runtime(
+            "another person must approve this on the page Approvals; then repeat the command (needs_approval)",
+        ));
+    }
+    let ExecutionResult { outcome, refusal, audit_id, .. } = from_json(&answer)?;
+    match (outcome, refusal) {
+        (Outcome::Done, _) if flags.json => Ok(()),
+        (Outcome::Done, _) => print(format!("Done. Audit entry: {audit_id}\n")).map(drop),
+        (Outcome::Refused, Some(refusal)) => {
+            Err(Failure::runtime(format!("{} ({})", cell(refusal.detail), cell(refusal.code))))
+        }
+        _ => Err(Failure::runtime(format!("the outcome is not known yet; see the audit entry {audit_id}"))),
+    }
+}
+
+fn describe(plan: &Plan, cluster: &str) -> String {
+    let mut text = format!("Plan: {} {} in cluster {cluster}\n", plan.action.name(), cell(&plan.subject));
+    for znode in plan.deleted_znodes() {
+        text += &format!("  Deletes  {}\n", cell(&znode.path));
+        if let Some(session) = znode.session {
+            text += &format!("  Owner    {} (session {session})\n", cell(&znode.identity));
+        }
+    }
+    for (label, messages) in [("Effect", &plan.effects), ("Risk", &plan.warnings), ("Check", &plan.guards)] {
+        text.extend(messages.iter().map(|message| format!("  {label:7}  {}\n", one_line(&message.sentence))));
+    }
+    text
+}
+
+/// The value of a flag. If it is missing, asks in the terminal.
+fn ask(given: &Option<String>, flag: &str, prompt: &str) -> Result<String, Failure> {
+    if let Some(given) = given {
+        return Ok(given.clone());
+    }
+    if !std::io::stdin().is_terminal() {
+        return Err(Failure::usage(format!("nothing was changed; add {flag} ({prompt})")));
+    }
+    eprint!("{prompt}: ");
+    let line = std::io::stdin().lines().next().and_then(Result::ok);
+    Ok(line.context("cancelled; nothing was changed")?.trim().to_owned())
+}

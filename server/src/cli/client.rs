@@ -1,0 +1,266 @@
+//! Sends requests to a running console, or to a read-only one inside this process.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::ConnectInfo;
+use axum::http::{Request, header};
+use clap::Args;
+use reqwest::{StatusCode, Url};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tempfile::TempDir;
+use tower::ServiceExt as _;
+use zooscope::config::{self, Config};
+use zooscope::secret::Secret;
+use zooscope_protocol::api::{CSRF_HEADER, ClusterBody};
+use zooscope_protocol::{ClusterStatus, View};
+
+use super::{Failure, one_line};
+
+const DEFAULT_URL: &str = "http://127.0.0.1:9180";
+/// Longer than the timeout of the server.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Args)]
+pub(super) struct ConnectionFlags {
+    /// The address of a running console. Default: $ZOOSCOPE_URL, or http://127.0.0.1:9180.
+    #[arg(long, conflicts_with_all = ["zookeeper", "config"])]
+    url: Option<String>,
+    /// A file with a token for the console. Default: the token in $ZOOSCOPE_TOKEN.
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// Read this ZooKeeper directly, as HOST:PORT[,HOST:PORT…][/chroot].
+    #[arg(long, value_name = "CONNECT")]
+    zookeeper: Option<String>,
+    /// Read ZooKeeper directly, with the address, credentials and recipes in this configuration.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// The cluster, if there are several.
+    #[arg(long, value_name = "NAME", env = "ZOOSCOPE_CLUSTER")]
+    cluster: Option<String>,
+}
+
+pub(super) struct Client {
+    url: Url,
+    pub(super) cluster: String,
+    transport: Transport,
+}
+
+enum Transport {
+    Remote { http: reqwest::Client, token: Option<Secret> },
+    InProcess { router: Router, _data_dir: TempDir },
+}
+
+pub(super) type Parameters<'a> = [(&'a str, &'a str)];
+
+impl Client {
+    pub(super) async fn connect(flags: &ConnectionFlags, needs_console: bool) -> Result<Self, Failure> {
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let url = flags.url.clone().or_else(|| variable("ZOOSCOPE_URL"));
+        let mut source = config::Flags {
+            zookeeper: Vec::from_iter(flags.zookeeper.clone()),
+            config: flags.config.clone(),
+            ..config::Flags::default()
+        };
+        if source == config::Flags::default() && url.is_none() && !needs_console {
+            source.zookeeper = variable("ZOOSCOPE_ZOOKEEPER")
+                .iter()
+                .flat_map(|all| all.split(';'))
+                .map(str::to_owned)
+                .collect();
+            source.config = variable("ZOOSCOPE_CONFIG").map(PathBuf::from);
+        }
+        if source != config::Flags::default() {
+            if needs_console {
+                return Err(Failure::usage(
+                    "this command needs a running console; use --url instead of --zookeeper or --config",
+                ));
+            }
+            return Self::in_process(&source, flags).await;
+        }
+        let token = flags.token_file.as_deref().map(Secret::from_file).transpose().map_err(Failure::usage)?;
+        let token = token.or_else(|| variable("ZOOSCOPE_TOKEN").map(Secret::new));
+        let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
+        let http = zooscope::http_client::new().map_err(Failure::runtime)?;
+        let mut client = Self { url, cluster: String::new(), transport: Transport::Remote { http, token } };
+        let clusters = client.clusters().await?;
+        client.cluster = choose_cluster(flags, clusters.iter().map(|cluster| &*cluster.info.name))?;
+        Ok(client)
+    }
+
+    async fn in_process(source: &config::Flags, flags: &ConnectionFlags) -> Result<Self, Failure> {
+        let mut config = Config::load_for_reading(source)?;
+        let cluster = choose_cluster(flags, config.clusters.iter().map(|cluster| &*cluster.name))?;
+        config.clusters.retain(|known| known.name == cluster);
+        let data_dir = tempfile::tempdir().context("cannot create a temporary folder; set TMPDIR")?;
+        config.data_dir = data_dir.path().to_owned();
+        let address = config.listen.address;
+        let router = zooscope::http::router(zooscope::start(config, address).await?);
+        let transport = Transport::InProcess { router, _data_dir: data_dir };
+        Ok(Self { url: parse_url(DEFAULT_URL, false)?, cluster, transport })
+    }
+
+    async fn clusters(&self) -> Result<Vec<ClusterBody>, Failure> {
+        from_json(&parse_json(&self.request("", &[], None).await?)?)
+    }
+
+    /// An empty or stale mirror would give wrong answers.
+    pub(super) async fn wait_until_live(&self) -> Result<(), Failure> {
+        let start = Instant::now();
+        loop {
+            let mut clusters = self.clusters().await?.into_iter().map(|cluster| cluster.info);
+            let info = clusters
+                .find(|info| info.name == self.cluster)
+                .context("the console no longer has this cluster")?;
+            match info.status {
+                ClusterStatus::Live => return Ok(()),
+                ClusterStatus::Scanning => {}
+                _ if start.elapsed() < CONNECT_TIMEOUT => {}
+                _ => {
+                    let cause = info.error.unwrap_or_else(|| "no answer".to_owned());
+                    return Err(Failure::runtime(format!(
+                        "cannot read ZooKeeper at {}: {cause}",
+                        info.connect
+                    )));
+                }
+            }
+            tokio::time::sleep((start.elapsed() / 20).max(Duration::from_millis(5))).await;
+        }
+    }
+
+    pub(super) async fn get_bytes(&self, path: &str, parameters: &Parameters<'_>) -> Result<Bytes, Failure> {
+        self.request(&format!("/{}/{path}", self.cluster), parameters, None).await
+    }
+
+    pub(super) async fn get(&self, path: &str, parameters: &Parameters<'_>) -> Result<Value, Failure> {
+        parse_json(&self.get_bytes(path, parameters).await?)
+    }
+
+    /// All pages of a list as one page.
+    pub(super) async fn get_all(&self, path: &str, parameters: &Parameters<'_>) -> Result<Value, Failure> {
+        let limit = View::MAX_ROWS.to_string();
+        let (mut items, mut after) = (Vec::new(), None::<String>);
+        loop {
+            let mut parameters = [parameters, &[("limit", &limit)]].concat();
+            parameters.extend(after.as_deref().map(|after| ("after", after)));
+            let mut page = self.get(path, &parameters).await?;
+            items.append(
+                page.get_mut("items")
+                    .and_then(Value::as_array_mut)
+                    .context("the console's answer is not a page")?,
+            );
+            after = page["next"].as_str().map(str::to_owned);
+            if after.is_none() {
+                page["items"] = items.into();
+                return Ok(page);
+            }
+        }
+    }
+
+    pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
+        parse_json(&self.request(&format!("/{}/{path}", self.cluster), &[], Some(body)).await?)
+    }
+
+    async fn request(
+        &self,
+        path: &str,
+        parameters: &Parameters<'_>,
+        body: Option<&Value>,
+    ) -> Result<Bytes, Failure> {
+        let mut url = self.url.clone();
+        url.set_path(&format!("{}/api/v1/clusters{path}", self.url.path().trim_end_matches('/')));
+        url.query_pairs_mut().extend_pairs(parameters);
+        let (status, bytes) = self.transport.send(url, body).await.map_err(|error| {
+            let advice = if body.is_some() {
+                "check the audit log before you try again"
+            } else {
+                "check --url, or read ZooKeeper directly with --zookeeper"
+            };
+            Failure::runtime(format!(
+                "the console at {} does not answer: {}; {advice}",
+                self.url,
+                error.root_cause()
+            ))
+        })?;
+        if status.is_success() {
+            return Ok(bytes);
+        }
+        let problem = parse_json(&bytes).unwrap_or_default();
+        let Some((detail, code)) = problem["detail"].as_str().zip(problem["code"].as_str()) else {
+            return Err(Failure::runtime(format!("{} answered {status}; check --url", self.url)));
+        };
+        let message = one_line(&format!("{detail} ({code})"));
+        Err(match status {
+            StatusCode::UNAUTHORIZED => {
+                Failure::usage(format!("{message}; set ZOOSCOPE_TOKEN or --token-file"))
+            }
+            StatusCode::BAD_REQUEST => Failure::usage(message),
+            _ => Failure::runtime(message),
+        })
+    }
+}
+
+impl Transport {
+    async fn send(&self, url: Url, body: Option<&Value>) -> anyhow::Result<(StatusCode, Bytes)> {
+        match self {
+            Self::Remote { http, token } => {
+                let origin = url.origin().ascii_serialization();
+                let request = match body {
+                    Some(body) => http.post(url).header(CSRF_HEADER, "1").json(body),
+                    None => http.get(url),
+                };
+                let request = match token {
+                    Some(token) => request.bearer_auth(token.expose()),
+                    None => request.header(header::ORIGIN, origin),
+                };
+                let response = request.timeout(REQUEST_TIMEOUT).send().await?;
+                Ok((response.status(), response.bytes().await?))
+            }
+            Self::InProcess { router, .. } => {
+                let peer = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 0)));
+                let request =
+                    Request::get(url.as_str()).header(header::HOST, url.authority()).extension(peer);
+                let response = router.clone().oneshot(request.body(Body::empty())?).await?;
+                Ok((response.status(), axum::body::to_bytes(response.into_body(), usize::MAX).await?))
+            }
+        }
+    }
+}
+
+fn parse_url(text: &str, has_token: bool) -> Result<Url, Failure> {
+    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url.ok_or_else(|| Failure::usage(format!("--url: write an address such as {DEFAULT_URL}")))?;
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    let is_loopback =
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+    if has_token && url.scheme() == "http" && !is_loopback {
+        return Err(Failure::usage("--url: the token would be sent unencrypted; use an https:// address"));
+    }
+    Ok(url)
+}
+
+fn choose_cluster<'a>(
+    flags: &ConnectionFlags,
+    names: impl Iterator<Item = &'a str>,
+) -> Result<String, Failure> {
+    let names: Vec<&str> = names.collect();
+    match (flags.cluster.as_deref(), &names[..]) {
+        (None, [only]) => Ok((*only).to_owned()),
+        (Some(name), _) if names.contains(&name) => Ok(name.to_owned()),
+        _ => Err(Failure::usage(format!("--cluster: choose one of {}", names.join(", ")))),
+    }
+}
+
+fn parse_json(bytes: &[u8]) -> Result<Value, Failure> {
+    Ok(serde_json::from_slice(bytes).context("the answer is not JSON; check --url")?)
+}
+
+pub(super) fn from_json<T: DeserializeOwned>(json: &Value) -> Result<T, Failure> {
+    Ok(T::deserialize(json).context("cannot read the console's answer; use the same version of zooscope")?)
+}

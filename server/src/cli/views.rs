@@ -1,0 +1,253 @@
+//! The output of the reading commands.
+
+use std::io::IsTerminal as _;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use zooscope::clock;
+use zooscope_protocol::api::{LockBody, Page, QueueBody};
+use zooscope_protocol::duration::format_duration;
+use zooscope_protocol::history::{LockTimeline, RecordedPeriod};
+use zooscope_protocol::view::FindingList;
+use zooscope_protocol::{Child, Lock, Member, Severity, Timestamp};
+
+use super::client::{Client, from_json};
+use super::{Failure, MinSeverity, View, one_line};
+
+pub(super) struct Output {
+    pub(super) bytes: Vec<u8>,
+    /// Ends the command after the output.
+    pub(super) failure: Option<Failure>,
+}
+
+pub(super) async fn render(client: &Client, view: &View, as_json: bool) -> Result<Output, Failure> {
+    let limit = zooscope_protocol::View::MAX_ROWS.to_string();
+    let mut failure = None;
+    let text = match view {
+        // Pages in this order don't skip or repeat rows that change meanwhile.
+        View::Locks(_) => format(&client.get_all("locks", &[("sort", "path")]).await?, as_json, locks)?,
+        View::Queues(_) => format(&client.get_all("queues", &[("sort", "path")]).await?, as_json, queues)?,
+        View::Who { lock, at } => {
+            let time = at.map(|at| at.to_string());
+            let mut parameters = vec![("path", lock.path.as_str())];
+            parameters.extend(time.as_deref().map(|time| ("at", time)));
+            let body = client.get("locks/at", &parameters).await?;
+            if let Some(at) = at {
+                warn_about_gap(client, *at).await?;
+            }
+            format(&body, as_json, |body| who(&body, at.unwrap_or_else(clock::now)))?
+        }
+        View::Tree { root, .. } if as_json => {
+            format!("{}\n", client.get_all("children", &[("path", root.path.as_str())]).await?)
+        }
+        View::Tree { root, depth } => tree(client, root.path.as_str(), *depth).await?,
+        View::Get(znode) if as_json => {
+            format!("{}\n", client.get("node", &[("path", znode.path.as_str()), ("bytes", "1048576")]).await?)
+        }
+        View::Get(znode) => {
+            let data = client.get_bytes("node/data", &[("path", znode.path.as_str())]).await?;
+            if !std::io::stdout().is_terminal() {
+                return Ok(Output { bytes: data.into(), failure });
+            }
+            String::from_utf8_lossy(&data).lines().map(|line| one_line(line) + "\n").collect()
+        }
+        View::Findings { fail_on, .. } => {
+            let list = client.get("findings", &[("limit", &limit)]).await?;
+            let worst = from_json::<FindingList>(&list)?.rows.iter().map(|finding| finding.severity).max();
+            let minimum = fail_on.map(|minimum| match minimum {
+                MinSeverity::Info => Severity::Info,
+                MinSeverity::Warn => Severity::Warn,
+                MinSeverity::Critical => Severity::Critical,
+            });
+            if minimum.is_some() && worst >= minimum {
+                failure = Some(Failure {
+                    exit_code: 3,
+                    message: format!("found a problem with the severity {}", cell(worst)),
+                });
+            }
+            format(&list, as_json, findings)?
+        }
+        View::History { lock, since } => {
+            let from = Timestamp(
+                clock::now().0.saturating_sub(since.as_millis().try_into().unwrap_or(i64::MAX)).max(0),
+            );
+            let parameters = [("path", lock.path.as_str()), ("from", &from.to_string()), ("limit", &limit)];
+            format(&client.get("history/lock", &parameters).await?, as_json, history)?
+        }
+    };
+    Ok(Output { bytes: text.into_bytes(), failure })
+}
+
+fn format<T: DeserializeOwned>(
+    json: &Value,
+    as_json: bool,
+    text: impl Fn(T) -> String,
+) -> Result<String, Failure> {
+    if as_json { Ok(format!("{json}\n")) } else { from_json(json).map(text) }
+}
+
+async fn warn_about_gap(client: &Client, at: Timestamp) -> Result<(), Failure> {
+    let period: RecordedPeriod = from_json(&client.get("history", &[]).await?)?;
+    if let Some(gap) =
+        period.gaps.iter().find(|gap| gap.since <= at && gap.until.is_none_or(|until| at < until))
+    {
+        eprintln!("No data for this time. {} This is the state of {:#}.", gap.cause, gap.since);
+    }
+    Ok(())
+}
+
+fn locks(mut page: Page<LockBody>) -> String {
+    page.items.sort_by(|first, second| first.lock.order(&second.lock, Default::default()));
+    let row = |LockBody { lock, held_ms, longest_wait_ms, .. }| {
+        [
+            cell(&lock.path),
+            cell(lock.kind),
+            holder(&lock),
+            duration(held_ms),
+            cell(lock.blocked),
+            duration(longest_wait_ms),
+        ]
+    };
+    table(["LOCK", "KIND", "HOLDER", "HELD", "WAITERS", "LONGEST WAIT"], page.items.into_iter().map(row))
+}
+
+pub(super) fn holder(lock: &Lock) -> String {
+    let name = |member: &Member| {
+        member.identity.clone().or(member.session.map(|id| id.to_string())).unwrap_or(member.name.clone())
+    };
+    let first = cell(lock.holders.first().map(name));
+    if lock.held_by > 1 { format!("{first} and {} more", lock.held_by - 1) } else { first }
+}
+
+fn queues(page: Page<QueueBody>) -> String {
+    let rate = |rate: Option<f64>| cell(rate.map(|rate| format!("{rate:.1}")));
+    let row = |QueueBody { queue, oldest_ms, .. }| {
+        [
+            cell(queue.path),
+            cell(queue.kind),
+            cell(queue.depth),
+            cell(queue.in_flight),
+            duration(oldest_ms),
+            rate(queue.in_rate),
+            rate(queue.out_rate),
+        ]
+    };
+    table(["QUEUE", "KIND", "ITEMS", "TAKEN", "OLDEST", "IN/S", "OUT/S"], page.items.into_iter().map(row))
+}
+
+fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
+    let row = |member: &Member| {
+        let age = format_duration(member.created.millis_until(now));
+        [
+            cell(member.state),
+            cell(&member.identity),
+            cell(member.session),
+            cell(&member.client),
+            age,
+            cell(&member.name),
+        ]
+    };
+    let members = table(
+        ["STATE", "CLIENT", "SESSION", "ADDRESS", "AGE", "ZNODE"],
+        lock.holders.iter().chain(&lock.waiters).map(row),
+    );
+    format!(
+        "{}: {}, {} ({})\n{members}",
+        cell(&lock.path),
+        cell(lock.kind),
+        lock.recipe,
+        cell(lock.confidence)
+    )
+}
+
+async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure> {
+    let children = async |path: &str, level: u8| {
+        let page: Page<Child> = from_json(&client.get_all("children", &[("path", path)]).await?)?;
+        let entry = |child: Child| (format!("{}/{}", path.trim_end_matches('/'), child.name), level, child);
+        Ok::<_, Failure>(page.items.into_iter().rev().map(entry).collect::<Vec<_>>())
+    };
+    let (mut open, mut rows) = (children(root, 1).await?, Vec::new());
+    while let Some((path, level, child)) = open.pop() {
+        if level < depth && child.num_children > 0 {
+            match children(&path, level + 1).await {
+                // It was deleted after its parent was listed.
+                Err(failure) if failure.message.ends_with("(no_node)") => continue,
+                found => open.extend(found?),
+            }
+        }
+        rows.push([
+            cell(path),
+            cell(child.num_children),
+            cell(child.data_length),
+            format!("{:#}", child.modified),
+            cell(child.session),
+        ]);
+    }
+    Ok(table(["ZNODE", "CHILDREN", "BYTES", "CHANGED", "OWNER"], rows.into_iter()))
+}
+
+fn findings(list: FindingList) -> String {
+    if list.total == 0 {
+        return "No problems found.\n".to_owned();
+    }
+    let left_out = left_out(list.total.saturating_sub(list.rows.len() as u32));
+    let rows = list
+        .rows
+        .into_iter()
+        .map(|row| [cell(row.severity), cell(row.code), cell(row.about.path()), cell(row.sentence)]);
+    table(["SEVERITY", "CODE", "PATH", "PROBLEM"], rows) + &left_out
+}
+
+fn history(timeline: LockTimeline) -> String {
+    let time = |at: Option<Timestamp>| cell(at.map(|at| format!("{at:#}")));
+    let rows = timeline.contenders.into_iter().map(|row| {
+        let end = row.ended.unwrap_or(timeline.to);
+        // The client may have been there before the recording.
+        let measured = |ms: u64| format!("{}{}", if row.observed { "" } else { "≥ " }, format_duration(ms));
+        let waited = measured(row.joined.millis_until(row.acquired.unwrap_or(end)));
+        let held = cell(row.acquired.map(|at| measured(at.millis_until(end))));
+        [cell(&row.identity), cell(row.session), waited, time(row.acquired), held, time(row.ended)]
+    });
+    let mut text = table(["CLIENT", "SESSION", "WAITED", "ACQUIRED", "HELD", "ENDED"], rows);
+    for gap in timeline.gaps {
+        text += &format!(
+            "No data from {:#} to {:#}. {}\n",
+            gap.since,
+            gap.until.unwrap_or(timeline.to),
+            gap.cause
+        );
+    }
+    text + &left_out(timeline.left_out)
+}
+
+fn left_out(count: u32) -> String {
+    if count == 0 { String::new() } else { format!("{count} more rows are not shown.\n") }
+}
+
+fn duration(millis: Option<u64>) -> String {
+    cell(millis.map(format_duration))
+}
+
+/// A value as in JSON, without quotes.
+pub(super) fn cell(value: impl Serialize) -> String {
+    match json!(value) {
+        Value::Null => "-".to_owned(),
+        Value::String(text) => one_line(&text),
+        other => one_line(&other.to_string()),
+    }
+}
+
+fn table<const N: usize>(headings: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    /// A longer cell shifts only its own row.
+    const MAX_WIDTH: usize = 100;
+    let rows: Vec<_> = [headings.map(str::to_owned)].into_iter().chain(rows).collect();
+    let width =
+        |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0).min(MAX_WIDTH);
+    let widths: [usize; N] = std::array::from_fn(width);
+    let line = |row: &[String; N]| {
+        let cells: String = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}  ")).collect();
+        format!("{}\n", cells.trim_end())
+    };
+    rows.iter().map(line).collect()
+}
