@@ -6,7 +6,7 @@ export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 
-.PHONY: demo test check site soak bench sbom
+.PHONY: demo test check site dist test-dist soak bench sbom
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
 demo:
@@ -33,6 +33,21 @@ check:
 site:
 	.ci/install site
 	cargo bundle --release
+
+# The tar ball, the Debian package and the container image, in target/dist.
+# The binary uses musl, because a static glibc still loads libraries of the host to resolve names.
+STATIC := $(shell uname -m)-unknown-linux-musl
+dist:
+	.ci/install dist
+	rustup target add $(STATIC)
+	cargo bundle --release
+	cargo build --locked --release --bin zooscope --target $(STATIC)
+	server/packaging/build $(CARGO_TARGET_DIR)/$(STATIC)/release/zooscope $(CARGO_TARGET_DIR)/dist
+
+# `make test` packs the debug build, to save time. This runs the same tests on the real packages.
+test-dist: dist
+	.ci/install test
+	ZOOSCOPE_DIST=$(CARGO_TARGET_DIR)/dist cargo test --locked --test integration -- packages:: --nocapture
 
 # Longer runs of the randomised tests. The crash tests need a debug build, because release builds contain no failpoints.
 soak:

@@ -1,0 +1,22 @@
+# A ZooKeeper, clients that use it, and the console. The log of the console has the link to open.
+services:
+  zookeeper:
+    image: ${ZOOKEEPER_IMAGE:-zookeeper:3.9}
+    environment:
+      ZOO_4LW_COMMANDS_WHITELIST: srvr,cons,dump,wchs,wchp
+      ZOO_MAX_CLIENT_CNXNS: "200"
+  clients:
+    image: localhost/zooscope
+    command: [demo-clients, --zookeeper, "zookeeper:2181"]
+    read_only: true
+    depends_on: [zookeeper]
+  console:
+    image: localhost/zooscope
+    command: [serve, --zookeeper, "demo=zookeeper:2181"]
+    read_only: true
+    cap_drop: [ALL]
+    ports: ["9180:9180"]
+    volumes: ["data:/data"]
+    depends_on: [zookeeper]
+volumes:
+  data: {}
