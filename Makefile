@@ -54,9 +54,9 @@ soak:
 	.ci/install test
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_KILLS=20 ZOOSCOPE_RACES=1000 ZOOSCOPE_SUBTREE=100000 \
-		ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 \
+		ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 ZOOSCOPE_API_EXAMPLES=100 \
 		ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) PYTHONPATH=$(PEERS) \
-		cargo test --locked --test integration -- churn killed_server race:: large_subtree history_campaigns --nocapture --test-threads=1
+		cargo test --locked --test integration -- churn killed_server race:: large_subtree history_campaigns openapi --nocapture --test-threads=1
 	cargo build --locked --bin zooscope
 	ZOOSCOPE_CRASHES=500 ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) PYTHONPATH=$(PEERS) \
 		cargo test --locked --test integration -- crashes --nocapture

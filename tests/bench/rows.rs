@@ -13,10 +13,11 @@ use harness::wait;
 use crate::table::Row;
 
 /// In the order in which they are measured.
-pub(crate) const ROWS: [&str; 13] = [
+pub(crate) const ROWS: [&str; 14] = [
     "screens",
     "caches",
     "directory",
+    "command",
     "latency",
     "recorder",
     "writes",
@@ -47,6 +48,9 @@ pub(crate) async fn measure(wanted: &[String]) -> Result<Vec<Row>, Box<dyn Error
     }
     if is_wanted("directory") {
         found(tree::large_directory().await?);
+    }
+    if is_wanted("command") {
+        found(tree::command_line().await?);
     }
     if is_wanted("latency") {
         found(stream::latency().await?);

@@ -89,7 +89,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
 }
 
 #[tokio::test]
-async fn export_dialog_offers_download_and_command() {
+pub(crate) async fn export_dialog_offers_download_and_command() {
     let Some(fixture) = Fixture::start().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let client = fixture.client().await;
@@ -104,7 +104,10 @@ async fn export_dialog_offers_download_and_command() {
     let address = "/api/v1/clusters/test/export?path=/app";
     let command = format!("curl -fsSOJ '{}'", fixture.console.url(address));
     assert!(browser.text(dialog).await.contains(&command), "{}", browser.text(dialog).await);
-    assert_eq!(browser.attribute("[data-testid=export-download]", "href").await.as_deref(), Some(address));
+    assert_eq!(
+        browser.attribute("[data-testid=export-download]", "href").await,
+        Some(format!("{}{address}", harness::reverse_proxy::base_path()))
+    );
     let address = address.trim_start_matches("/api/v1");
     let file = fixture.console.request("GET", address).send().await.unwrap().bytes().await.unwrap();
     let mut lines = String::new();

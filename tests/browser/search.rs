@@ -12,7 +12,7 @@ const ALL_DATA: &str = "[data-testid=search-all-data]";
 const ERROR: &str = "[data-testid=search-error]";
 
 #[tokio::test]
-async fn znode_is_found_by_keyboard_and_link() {
+pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     let Some(fixture) = Fixture::start().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let client = fixture.client().await;

@@ -16,7 +16,7 @@ const FROZEN: &str = "[data-testid=frozen]";
 const RELEASE: &str = "[data-testid=lock-page] [data-testid=release-button]";
 
 #[tokio::test]
-async fn sign_in_returns_to_requested_url() {
+pub(crate) async fn sign_in_returns_to_requested_url() {
     let Some(fixture) = start_with_users("").await else { return };
     let Some(browser) = Browser::start().await else { return };
     let address = "/c/test/locks?q=b%C3%BCro%20%26%20co&sort=held";
@@ -67,7 +67,7 @@ async fn sign_in_returns_to_requested_url() {
 }
 
 #[tokio::test]
-async fn ended_session_returns_after_sign_in() {
+pub(crate) async fn ended_session_returns_after_sign_in() {
     let Some(fixture) = start_with_users("").await else { return };
     let Some(browser) = Browser::start().await else { return };
     open_as(&browser, &fixture.console, "ann", "tree?path=/zookeeper").await;
@@ -151,7 +151,7 @@ async fn freeze_disables_actions_for_all_users() {
 }
 
 #[tokio::test]
-async fn plan_asks_for_ticket_and_password() {
+pub(crate) async fn plan_asks_for_ticket_and_password() {
     let rules = "[[policy]]\npath = '/pay/**'\nrequire = { ticket = 'INC-*', step_up = '10s' }\n";
     let Some(fixture) = start_with_users(rules).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };

@@ -10,9 +10,11 @@ use std::time::Duration;
 use zooscope_demo::child::Child;
 
 use crate::TIMEOUT;
+use crate::reverse_proxy::{base_path, start_plain_nginx};
+use crate::service::Service;
 
 pub use client::{Reply, confirmation, encode_query};
-pub use process::{run_command, run_command_with_env, run_with_config};
+pub use process::{binary, run_command, run_command_with_env, run_with_config};
 
 pub const CLUSTER: &str = "test";
 
@@ -24,6 +26,8 @@ pub struct Console {
     http: reqwest::Client,
     arguments: Vec<String>,
     directory: tempfile::TempDir,
+    /// With the URL of the console behind it.
+    proxy: Option<(Service, String)>,
 }
 
 impl Console {
@@ -92,7 +96,11 @@ impl Console {
         // Connections belong to the runtime that opened them, and tests that share a console have several.
         let http = http.timeout(Duration::from_secs(30)).pool_max_idle_per_host(0);
         let http = http.redirect(reqwest::redirect::Policy::none()).build().expect("a client");
-        Self { child, address, http, arguments, directory }
+        let mut console = Self { child, address, http, arguments, directory, proxy: None };
+        if !base_path().is_empty() {
+            console.proxy = Some(start_plain_nginx(console.address()).await);
+        }
+        console
     }
 
     /// Simulates a crash. Address and data stay for [`Console::restart`].
@@ -151,11 +159,11 @@ impl Console {
 
     /// `HOST:PORT`.
     pub fn address(&self) -> &str {
-        self.address.split_once("://").map_or(&self.address, |(_, address)| address)
+        self.address.split('/').nth(2).expect("a URL")
     }
 
     pub fn url(&self, path: &str) -> String {
-        format!("{}{path}", self.address)
+        format!("{}{path}", self.proxy.as_ref().map_or(&self.address, |(_, url)| url))
     }
 
     pub fn log(&self) -> String {

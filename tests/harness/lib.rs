@@ -14,6 +14,7 @@ pub mod malicious_site;
 pub mod peers;
 pub mod proxy;
 pub mod requirements;
+pub mod reverse_proxy;
 pub mod scale;
 pub mod service;
 pub mod stream;

@@ -24,7 +24,11 @@ impl Service {
     /// Runs a command line in a new folder with these files. Returns `None` and reports a skipped test if the program is not installed.
     pub fn start(command_line: &str, files: &[(&str, &str)]) -> Option<Self> {
         let mut words = command_line.split_whitespace();
-        let mut command = Command::new(require_program(words.next().expect("a program"))?);
+        let mut command = Command::new(match words.next().expect("a program") {
+            "zooscope" => crate::console::binary(),
+            program => require_program(program)?,
+        });
+        crate::install_tls_provider();
         let folder = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
             crate::write_private_file(folder.path(), name, text);
@@ -42,6 +46,14 @@ impl Service {
 
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.folder().join("log")).unwrap_or_default()
+    }
+
+    /// Waits for the nth word of the output that contains a text, from 0.
+    pub async fn wait_for_word(&self, text: &str, nth: usize) -> String {
+        let find = |log: String| {
+            log.split_whitespace().filter(|word| word.contains(text)).nth(nth).map(str::to_owned).ok_or(log)
+        };
+        eventually(&format!("the program prints {text}"), TIMEOUT, async || find(self.log())).await
     }
 
     pub async fn wait_for_port(&self, port: u16) {

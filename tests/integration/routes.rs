@@ -14,7 +14,7 @@ use crate::queue_fixture::{create_items, dead_letter_action};
 const ROUTER_SOURCE: &str = include_str!("../../server/src/http.rs");
 
 /// Reads the source of the router.
-fn routes() -> Vec<(String, String)> {
+pub(crate) fn routes() -> Vec<(String, String)> {
     let source: String = ROUTER_SOURCE.split_whitespace().collect();
     let calls = |name: &str| -> Vec<(&str, &str)> {
         source.split(&format!(".{name}(\"")).skip(1).map(|rest| rest.split_once("\",").unwrap()).collect()

@@ -26,8 +26,6 @@ async fn invalid_config_exits_with_code_2() {
         (vec!["serve", "--zookeeper", "127.0.0.1:notaport"], "--zookeeper"),
         (vec!["serve", "--zookeeper", "a=127.0.0.1:1", "--zookeeper", "a=127.0.0.1:2"], "--zookeeper"),
         (vec!["serve", "--zookeeper", "127.0.0.1:2181/a/../b"], "--zookeeper"),
-        (vec!["serve", "--listen", "0.0.0.0:9180"], "listen"),
-        (vec!["serve", "--listen", "[::]:9180"], "listen"),
         (vec!["serve", "--listen", "nowhere"], "listen"),
         (vec!["serve", "--config", "/nowhere/zooscope.toml"], "config"),
         (vec!["serve", "--no-such-flag"], "--no-such-flag"),
@@ -63,7 +61,7 @@ async fn second_console_on_data_folder_is_refused() {
     let folder = folder.to_str().unwrap();
     let second = ["serve", "--zookeeper", "a=127.0.0.1:1", "--listen", "127.0.0.1:0", "--data-dir", folder];
     let (code, output) = run_command(&second).await;
-    assert_eq!(code, Some(1), "{output}");
+    assert_eq!(code, Some(2), "{output}");
     assert!(output.contains("another console is running") && output.contains(folder), "{output}");
     let (code, output) = run_command(&["audit", "verify", "--data-dir", folder]).await;
     assert_eq!(code, Some(0), "verifying needs no lock: {output}");

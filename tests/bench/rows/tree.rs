@@ -5,10 +5,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use harness::Console;
-use harness::console::{CLUSTER, encode_query};
+use harness::console::{CLUSTER, encode_query, run_command};
 use harness::scale::quantiles::format_millis;
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
-use harness::scale::{caches, memory, rescan, scan, scan_impact};
+use harness::scale::{Quantiles, caches, memory, rescan, scan, scan_impact};
 use zooscope_protocol::search::SearchPage;
 
 use super::{WALK_COMMAND, format_count, format_mebibytes, format_seconds, measurement_time, znode_count};
@@ -101,6 +101,23 @@ pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
             Some(scanned.since_start.as_secs_f64() / walked.as_secs_f64()),
         ),
     ])
+}
+
+pub(super) async fn command_line() -> Result<Vec<Row>, Box<dyn Error>> {
+    let size = TreeSize { directories: 100, znodes_each: 1_000, bytes_each: BYTES_PER_ZNODE };
+    let seeded = SeededZooKeeper::start(size, 1_024).await?;
+    let mut times = [Vec::new(), Vec::new()];
+    for _ in 0..9 {
+        times[0].push(walk_in_own_process(&seeded)?);
+        let start = Instant::now();
+        let (code, output) = run_command(&["locks", "--zookeeper", &seeded.zookeeper.connect()]).await;
+        times[1].push(start.elapsed());
+        assert_eq!(code, Some(0), "{output}");
+    }
+    let [walked, took] = times.map(|times| Quantiles::of(times).percentile(50.0));
+    let name = "`zooscope locks` on 100,000 znodes, start to exit, p50; reference: plain multi-reads";
+    let row = Row::new(name, format_seconds(took), "under 0.5 s", took < Duration::from_millis(500));
+    Ok(vec![row.with_reference(format_seconds(walked), Some(took.as_secs_f64() / walked.as_secs_f64()))])
 }
 
 /// The rows that share one large tree.

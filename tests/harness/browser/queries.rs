@@ -101,7 +101,8 @@ impl Browser {
         self.script("return location.pathname + location.search")
             .await
             .as_str()
-            .unwrap_or_default()
+            .and_then(|path| path.strip_prefix(crate::reverse_proxy::base_path()))
+            .expect("the page stays below the base path")
             .to_owned()
     }
 }

@@ -86,7 +86,8 @@ impl Console {
 
     /// The headers that the site sends with requests that change something.
     pub fn site_headers(&self) -> HeaderMap {
-        let origin = HeaderValue::from_str(&self.url("")).expect("an origin");
+        let origin = HeaderValue::from_str(self.url("").trim_end_matches(crate::reverse_proxy::base_path()))
+            .expect("an origin");
         let mut headers = HeaderMap::new();
         headers.insert(CSRF_HEADER, HeaderValue::from_static("1"));
         headers.insert(ORIGIN, origin);

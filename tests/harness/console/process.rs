@@ -8,6 +8,7 @@ use std::time::Duration;
 use zooscope_demo::child::Child;
 
 use crate::requirements::is_root;
+use crate::reverse_proxy::base_path;
 use crate::wait::wait_for_output;
 
 /// The demo starts a ZooKeeper and its clients first.
@@ -44,6 +45,9 @@ pub(super) async fn spawn(
     let log = File::options().create(true).append(true).open(directory.join("console.log"));
     command.args(arguments).args(["--listen", listen]);
     command.arg("--data-dir").arg(directory.join("data")).current_dir(directory);
+    if !base_path().is_empty() {
+        command.env("ZOOSCOPE__BASE_PATH", base_path());
+    }
     // Enables failpoints; see `failpoint.rs` of the server.
     command.env("ZOOSCOPE_FAILPOINTS", directory);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log.expect("a log file"));
@@ -86,7 +90,7 @@ pub async fn run_with_config(command: &str, config: &str) -> (Option<i32>, Strin
 }
 
 /// `ZOOSCOPE_BIN`, or the console built in the test's own target folder.
-pub(super) fn binary() -> PathBuf {
+pub fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("ZOOSCOPE_BIN").filter(|path| !path.is_empty()) {
         return PathBuf::from(path);
     }

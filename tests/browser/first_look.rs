@@ -1,0 +1,42 @@
+//! The site for a user with a one-time key.
+
+use harness::browser::Browser;
+use harness::console::run_with_config;
+use harness::service::Service;
+use harness::tls_server::CertificateAuthority;
+use harness::user::PASSWORD;
+use harness::zookeeper;
+use zooscope::auth::password::Phc;
+
+use crate::appearance::check_appearance;
+use crate::helpers::{press, wait_until_live};
+
+#[tokio::test]
+async fn link_opens_console_with_warning_and_next_steps() {
+    let Some(zookeeper) = zookeeper::start(zookeeper::options()).await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let command = format!("zooscope serve --listen 127.0.0.1:0 --zookeeper {}", zookeeper.connect());
+    let console =
+        Service::start(&command, &[("zooscope.toml", "base_path = '/a/b'\nauth.mode = 'key'")]).unwrap();
+    browser.open(&console.wait_for_word("?key=", 0).await).await;
+    wait_until_live(&browser).await;
+    assert_eq!(browser.location().await, "/a/b/c/default/overview");
+    browser
+        .wait_for_text("[data-testid=first-look]", "the warning", |text| text.contains("not encrypted"))
+        .await;
+    check_appearance(&browser, "first-look").await;
+
+    press(&browser, "enable-actions").await;
+    let lines =
+        browser.wait_for_text("[data-testid=config-lines]", "the lines", |text| text.contains("HASH")).await;
+    check_appearance(&browser, "enable-actions").await;
+    let authority = CertificateAuthority::new();
+    let files = authority.issue_certificate("127.0.0.1");
+    let lines = lines
+        .replace("HASH", Phc::hash(PASSWORD).unwrap().as_str())
+        .replace("/etc/zooscope/tls.crt", files.certificate.to_str().unwrap())
+        .replace("/etc/zooscope/tls.key", files.key.to_str().unwrap());
+    let (code, output) = run_with_config("check-config", &format!("listen = '0.0.0.0:9180'\n{lines}")).await;
+    assert_eq!(code, Some(0), "{output}");
+    browser.close().await;
+}

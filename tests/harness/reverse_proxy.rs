@@ -1,0 +1,54 @@
+//! The proxy examples of `server/packaging/proxy`.
+
+use std::cell::Cell;
+
+use crate::requirements::{package_file, require_program};
+use crate::service::{Service, unused_port};
+
+thread_local! {
+    static BASE_PATH: Cell<&'static str> = const { Cell::new("") };
+}
+
+/// Runs a test with its consoles behind nginx at `/zooscope/`. The test must not use a shared fixture.
+pub fn behind_nginx(test: fn()) {
+    if require_program("nginx").is_some() {
+        BASE_PATH.set("/zooscope");
+        test();
+        BASE_PATH.set("");
+    }
+}
+
+/// Empty, except in [`behind_nginx`].
+pub fn base_path() -> &'static str {
+    BASE_PATH.get()
+}
+
+/// An example with other addresses and file names.
+pub fn example(name: &str, replacements: &[(&str, String)]) -> String {
+    let text =
+        std::fs::read_to_string(package_file("../server/packaging/proxy").join(name)).expect("an example");
+    replacements.iter().fold(text, |text, (old, new)| text.replace(old, new))
+}
+
+pub fn start_nginx(server: &str) -> Option<Service> {
+    let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        .map(|kind| format!("{kind}_temp_path .;"))
+        .concat();
+    let config = format!(
+        "daemon off; master_process off; pid pid; events {{}} http {{ access_log off; {folders}\n{server} }}"
+    );
+    Service::start("nginx -p . -c config -e stderr", &[("config", &config)])
+}
+
+/// Starts the nginx example without TLS, and returns its URL.
+pub(crate) async fn start_plain_nginx(console: &str) -> (Service, String) {
+    let port = unused_port();
+    let replacements = [
+        ("127.0.0.1:9180", console.to_owned()),
+        ("443 ssl", format!("127.0.0.1:{port}")),
+        ("ssl_certificate", "#".to_owned()),
+    ];
+    let nginx = start_nginx(&example("nginx.conf", &replacements)).expect("nginx");
+    nginx.wait_for_port(port).await;
+    (nginx, format!("http://127.0.0.1:{port}{}", base_path()))
+}

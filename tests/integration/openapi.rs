@@ -1,0 +1,66 @@
+//! Schemathesis sends requests that it generates from the OpenAPI document, and compares the responses with it.
+
+use std::process::Command;
+
+use harness::requirements::{or_skip, package_file};
+use harness::user::token_config;
+use harness::wait::env_count;
+use harness::{User, write_private_file};
+use serde_json::json;
+
+use crate::auth::start_with_users;
+use crate::packages::run;
+use crate::queue_fixture::{create_items, dead_letter_action};
+
+#[tokio::test]
+async fn responses_match_openapi_document() {
+    let library = package_file("../target/peers/schemathesis");
+    let Some(_) = or_skip(library.metadata().map_err(|_| "schemathesis is missing")) else { return };
+    let Some(fixture) = start_with_users(&token_config("token").replace("'viewer'", "'admin'")).await else {
+        return;
+    };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let client = fixture.client().await;
+    let session = kazoo.create_client("a", "Lock", "/lock", json!({})).await;
+    kazoo.create_client("b", "Lock", "/lock", json!({})).await;
+    kazoo.queue_up(&client, "/lock", &["a", "b"]).await;
+    create_items(&client, "/queue", "item", 3).await;
+    let bob = User::sign_in(&fixture.console, "bob").await;
+    let items = bob.wait_for_items("/queue", 3).await;
+    let audit_id = bob.execute_action(&dead_letter_action(&items[0])).await.audit_id;
+
+    // Random requests rarely name a real znode. With these examples, the successful responses are checked, too.
+    let mut document: serde_json::Value = bob.get_json("/openapi.json").await;
+    let bulk = json!({"action": {"type": "requeue"}, "select": {"queue": "/queue"}});
+    for (name, body) in [("plans", json!(dead_letter_action(&items[1]))), ("bulk", bulk)] {
+        document["paths"][format!("/clusters/{{cluster}}/{name}")]["post"]["requestBody"]["content"]["application/json"]
+            ["example"] = body;
+    }
+    for (path, methods) in document["paths"].as_object_mut().unwrap() {
+        let Some(parameters) = methods.pointer_mut("/get/parameters").and_then(|list| list.as_array_mut())
+        else {
+            continue;
+        };
+        for parameter in parameters.iter_mut().filter(|parameter| parameter["required"] == true) {
+            parameter["example"] = json!(match parameter["name"].as_str().unwrap() {
+                "path" if path.contains("queues") => "/queue",
+                "path" | "q" => "/lock",
+                "session" => &session,
+                "id" => &audit_id,
+                _ => continue,
+            });
+        }
+    }
+    let folder = tempfile::tempdir().unwrap();
+    write_private_file(folder.path(), "openapi.json", &document.to_string());
+    write_private_file(folder.path(), "schemathesis.toml", "[parameters]\n'path.cluster' = 'test'\n");
+    let arguments = format!(
+        "run openapi.json --url {} --phases examples,fuzzing --seed 1 --max-examples {} --suppress-health-check all --request-timeout 30 \
+         --checks not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance",
+        fixture.console.url("/api/v1"),
+        env_count("ZOOSCOPE_API_EXAMPLES", 8),
+    );
+    let mut command = Command::new(library.join("bin/schemathesis"));
+    command.args(arguments.split(' ')).args(["--header", "Authorization: Bearer token"]);
+    run(command.env("PYTHONPATH", &library).current_dir(folder.path()));
+}

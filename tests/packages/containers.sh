@@ -1,0 +1,28 @@
+# Runs the documented commands for containers.
+source "$(dirname "$0")/sandbox.sh"
+trap 'podman rm --all --force --time 0' EXIT
+start_zookeeper
+
+# Mounts these paths into every new container.
+share() { sed -i '/^volumes/d' containers.conf; echo "volumes = [$(for path; do printf '"%s:%s:ro",' "$path" "$path"; done)]" >>containers.conf; }
+
+share $libraries
+documented Containers Compose >commands.sh
+bash -eux commands.sh
+shows_locks podman logs zooscope
+prints 65532 podman top zooscope user
+prints billing-worker podman exec zooscope zooscope locks --zookeeper zk1:2181
+size=$(podman image inspect --format '{{.Size}}' localhost/zooscope)
+echo "the image has $size bytes"
+[ -n "$libraries" ] || test "$size" -lt 45000000
+
+# Tests download no images. This one runs the ZooKeeper of this machine.
+share /lib /lib64 /usr/lib /usr/share/java /usr/share/maven-repo /etc/java*
+image=$(buildah from scratch)
+buildah config --cmd "${zookeeper_command[*]} /data" "$image"
+buildah commit --quiet "$image" zookeeper:3.9
+documented Compose Kubernetes >commands.sh
+bash -eux commands.sh
+within 60 prints acquired podman logs playground_clients_1
+within 60 prints 'scanned the tree' podman logs playground_console_1
+cluster=demo shows_locks podman logs playground_console_1

@@ -1,0 +1,45 @@
+# Runs the documented commands for a server. The server is a container with systemd, on an overlay of this machine's files.
+source "$(dirname "$0")/sandbox.sh"
+# Without kazoo, the demo leaves /jobs/mail to this test.
+PYTHONPATH= start_zookeeper
+
+PYTHONPATH=$repository/target/peers/python python3 - >receiver.log 2>&1 <<'END' &
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from kazoo.client import KazooClient
+
+class Receiver(BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(204)
+        self.end_headers()
+
+client = KazooClient("zk1:2181")
+client.start()
+for data in b"first", b"second":
+    client.Queue("/jobs/mail").put(data)
+print("ready", flush=True)
+HTTPServer(("10.1.2.3", 80), Receiver).serve_forever()
+END
+within 30 grep -q ready receiver.log
+
+documented Install Containers >commands.sh
+cat >>commands.sh <<'END'
+test -z "$(systemd-analyze verify zooscope.service 2>&1)"
+# The audit log has survived the restore and the upgrade.
+curl -f --cacert "$SSL_CERT_FILE" -c /tmp/cookies -H "Origin: $ZOOSCOPE_URL" -H 'X-Zooscope: 1' \
+  --json '{"user": "ann", "password": "correct horse battery"}' "$ZOOSCOPE_URL/api/v1/login"
+curl -f --cacert "$SSL_CERT_FILE" -b /tmp/cookies "$ZOOSCOPE_URL/api/v1/audit?outcome=done" | grep -c 'The worker hangs'
+dpkg --purge zooscope
+test "$(systemctl is-active zooscope)" = inactive
+test -s /var/lib/zooscope/audit.db
+END
+# SYS_ADMIN lets systemd apply the sandbox of the unit. No other services start.
+podman run --detach --name server --network host --systemd always --cap-add SYS_ADMIN -v "$PWD:/source" --workdir /source \
+  --tmpfs /etc/systemd/system:notmpcopyup --tmpfs /lib/systemd/system/sysinit.target.wants:notmpcopyup \
+  --rootfs /:O /lib/systemd/systemd --unit=sysinit.target
+trap 'podman exec server journalctl --no-pager -n 20 -u zooscope; podman rm --force --time 0 server' EXIT
+within 60 podman exec server systemctl start basic.target
+# Container images use this file to stop packages from starting services.
+podman exec server rm -f /usr/sbin/policy-rc.d
+podman exec server bash -c 'yes "correct horse battery" | bash -euxo pipefail commands.sh'
+grep -q 'POST /zooscope' receiver.log
