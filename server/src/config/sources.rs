@@ -187,15 +187,13 @@ fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
         }
         value = match (value, index) {
             (Value::Table(table), None) => table.entry(part).or_insert_with(empty),
-            (Value::Array(list), Some(index)) if index <= list.len() => {
-                list.resize_with(list.len().max(index + 1), empty);
+            (Value::Array(list), index) => {
+                let next = list.len();
+                let index = index
+                    .filter(|index| *index <= next)
+                    .ok_or_else(|| format!("lists are numbered from 0; write {next} instead of `{part}`"))?;
+                list.resize_with(next.max(index + 1), empty);
                 &mut list[index]
-            }
-            (Value::Array(list), _) => {
-                return Err(format!(
-                    "entries of a list are numbered from 0; write {} instead of `{part}`",
-                    list.len()
-                ));
             }
             _ => return Err(format!("there is no key `{part}` here; see console.example.toml")),
         };

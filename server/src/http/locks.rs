@@ -19,6 +19,7 @@ const LISTED_MEMBERS: usize = 100;
 /// `?q=&sort=&limit=&after=&at=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(bound = "Sort: JsonSchema + Default")]
 pub(super) struct ListQuery<Sort> {
     #[serde(default)]
     pub(super) q: String,
