@@ -9,10 +9,10 @@ use harness::zookeeper::options;
 use harness::{Fixture, ObjectState, Peer, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::{ContentionMap, IncidentPage};
+use zooscope_protocol::history::{ContentionMap, HistoryStep, IncidentPage};
 
 use crate::appearance::check_appearance;
-use crate::helpers::{open_screen, row_selector, short_pause, wait_for_focus, wait_until_live};
+use crate::helpers::{open_screen, row_selector, wait_for_focus, wait_until_live};
 
 const LOCK: &str = "/app/billing";
 const STATE: &str = "[data-testid=connection-state]";
@@ -40,21 +40,6 @@ async fn hand_over(kazoo: &Peer, browser: &Browser) -> Timestamp {
     moment
 }
 
-/// Presses a key until the list shows this holder. It takes several changes from one holder to the next.
-async fn press_until_held_by(browser: &Browser, key: &str, holder: &str) {
-    let cell = format!("{} .c-holder", row_selector("lock", LOCK));
-    browser
-        .wait_for(&format!("`{key}` leads to {holder}"), async || {
-            if browser.text(&cell).await == holder {
-                return Ok(());
-            }
-            browser.type_keys(key).await;
-            short_pause().await;
-            Err(browser.text(&cell).await)
-        })
-        .await;
-}
-
 #[tokio::test]
 async fn past_is_viewed_by_keyboard() {
     let Some((fixture, kazoo, browser)) = start().await else { return };
@@ -70,8 +55,15 @@ async fn past_is_viewed_by_keyboard() {
     assert!(reason.as_ref().is_some_and(|reason| reason.contains("in the past")), "{reason:?}");
     check_appearance(&browser, "rewind").await;
 
-    press_until_held_by(&browser, "]", "bob").await;
-    press_until_held_by(&browser, "[", "ann").await;
+    let step = format!("/clusters/{CLUSTER}/history/step?to=next&at={moment}");
+    eventually("the release is recorded", TIMEOUT, async || {
+        fixture.console.get_json::<HistoryStep>(&step).await.at.ok_or(())
+    })
+    .await;
+    for (key, holder) in [("]", "bob"), ("[", "ann")] {
+        browser.type_keys(key).await;
+        browser.wait_for_text(&format!("{row} .c-holder"), holder, |text| text == holder).await;
+    }
     assert!(browser.location().await.contains("/locks?at="));
 
     // The tree has no past. Links to other pages keep the moment.

@@ -1,10 +1,11 @@
 //! Opening or reloading a URL shows the same screen.
 
+use std::time::Duration;
+
 use harness::browser::Browser;
-use harness::zookeeper;
+use harness::{Fixture, zookeeper};
 use serde_json::json;
 
-use crate::FIXTURE;
 use crate::helpers::wait_until_live;
 
 /// What identifies a screen. Ages and counts are left out, because they change.
@@ -25,7 +26,7 @@ const SCREEN_STATE: &str = "
 
 #[tokio::test]
 async fn url_restores_its_screen() {
-    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(fixture) = Fixture::start().await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
@@ -37,12 +38,13 @@ async fn url_restores_its_screen() {
     kazoo.create("ann", "queue", "Queue", "/addresses/queue", json!({})).await;
     kazoo.put("queue", "work").await;
     let item = zookeeper::wait_for_children(&observer, "/addresses/queue", 1).await.remove(0);
+    fixture.console.wait_for_items("/addresses/queue", 1).await;
     let encode = |path: &str| harness::console::encode_query(path);
     let path = encode("/addresses/ü&=?#");
 
     for (screen, expected) in [
         ("overview".to_owned(), "Overview"),
-        (format!("locks?q={}&sort=path", encode("/addresses/")), "/addresses/a b true|false"),
+        (format!("locks?q={}&sort=path", encode("/addresses/")), "/addresses/a b true|/addresses/a b false"),
         (format!("lock?path={path}&q={}&sort=held", encode("/addresses/")), "/addresses/ü&=?# true"),
         (format!("queues?q={}&sort=depth", encode("/addresses/")), "/addresses/queue false"),
         (
@@ -95,6 +97,8 @@ async fn stable_screen_state(browser: &Browser, expected: &str) -> String {
     let mut before = String::new();
     browser
         .wait_for(&format!("the page contains {expected}"), async || {
+            // The parts of a screen arrive one after the other.
+            tokio::time::sleep(Duration::from_millis(200)).await;
             let now = browser.script(SCREEN_STATE).await.as_str().unwrap_or_default().to_owned();
             let same = std::mem::replace(&mut before, now.clone()) == now;
             let complete = now.contains("\"bones\":0") && expected.split('|').any(|text| now.contains(text));

@@ -152,7 +152,13 @@ impl Console {
     }
 
     pub async fn wait_for_znode(&self, path: &str) -> Node {
-        eventually(&format!("{path} is mirrored"), TIMEOUT, async || self.node(path).await.ok_or(())).await
+        // `node` reads ZooKeeper itself, `children` the mirror.
+        let address = format!("/clusters/{CLUSTER}/children?limit=1&path={}", encode_query(path));
+        eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
+            self.get_optional::<Page<Child>>(&address).await.ok_or(())?;
+            self.node(path).await.ok_or(())
+        })
+        .await
     }
 
     /// Waits until the mirror shows this data version.
