@@ -1,16 +1,16 @@
 //! Other programs that run beside the console, such as Prometheus or nginx.
 
 use std::fs::File;
-use std::net::IpAddr;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use zooscope_demo::child::Child;
 
 use crate::requirements::require_program;
-use crate::zookeeper::free_port;
 use crate::{TIMEOUT, eventually};
 
 /// Killed on drop; its folder is removed.
@@ -62,6 +62,10 @@ impl Service {
     }
 }
 
+/// A port below those that the kernel assigns, so that no other test gets it before it is used.
 pub fn unused_port() -> u16 {
-    free_port(IpAddr::from([127, 0, 0, 1])).expect("a free port")
+    static COUNT: AtomicU16 = AtomicU16::new(0);
+    let first = 20_000 + (std::process::id() % 100) as u16 * 100;
+    let mut ports = std::iter::repeat_with(|| first + COUNT.fetch_add(1, Ordering::Relaxed));
+    ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("a free port")
 }
