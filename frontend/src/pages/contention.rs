@@ -27,13 +27,14 @@ const AXIS_LABELS: i64 = 9;
 /// The moment of a cell is found among so many contenders.
 const MAX_CONTENDERS: usize = 1_000;
 /// The server adds waits to the column in which it saves them.
-const SAVE_INTERVAL_MS: i64 = 10_000;
+const MAX_SAVE_DELAY_MS: i64 = 15_000;
 
 /// A row and a column of the map.
 #[derive(Clone, Debug, PartialEq)]
 struct Cell {
     name: String,
-    column: usize,
+    /// Not the number of the column, because the map moves on with time.
+    start: Timestamp,
 }
 
 #[derive(Clone, Copy)]
@@ -46,8 +47,16 @@ struct ContentionMap {
 
 impl ContentionMap {
     fn select(self, name: &str, column: usize) {
-        let cell = Some(Cell { name: name.to_owned(), column });
+        let range = untrack(|| self.history.column(column));
+        let cell = range.map(|range| Cell { name: name.to_owned(), start: range.from });
         self.cell.maybe_update(|current| std::mem::replace(current, cell.clone()) != cell);
+    }
+
+    fn column_of(self, cell: &Cell) -> Option<usize> {
+        self.history.map.with(|map| {
+            let map = map.as_ref().filter(|map| (map.from..map.to).contains(&cell.start))?;
+            Some(map.from.millis_until(cell.start).checked_div(map.column_ms)? as usize)
+        })
     }
 
     fn column_count(self) -> usize {
@@ -57,11 +66,11 @@ impl ContentionMap {
     /// Opens the moment of the selected cell in which the most clients waited.
     fn open(self) {
         let Some(cell) = self.cell.get_untracked() else { return };
-        let Some(range) = untrack(|| self.history.column(cell.column)) else { return };
+        let Some(range) = untrack(|| self.history.column(self.column_of(&cell)?)) else { return };
         let is_lock = self.history.by.get_untracked() == ContentionBy::Lock;
         let cluster = untrack(|| self.router.cluster());
         spawn_local(async move {
-            let waits = TimeRange { from: Timestamp(range.from.0 - SAVE_INTERVAL_MS), ..range };
+            let waits = TimeRange { from: Timestamp(range.from.0 - MAX_SAVE_DELAY_MS), ..range };
             let timeline = match is_lock {
                 true => api::lock_timeline(&cluster, &cell.name, waits, MAX_CONTENDERS).await.ok(),
                 false => None,
@@ -255,7 +264,7 @@ fn row_chart(map: ContentionMap, name: String, recorded: Memo<Option<ContentionR
     let name = StoredValue::new(name);
     let column = Memo::new(move |_| {
         let is_here = |cell: &&Cell| cell.name == *name.read_value();
-        map.cell.with(|cell| cell.as_ref().filter(is_here).map(|cell| cell.column))
+        map.cell.with(|cell| cell.as_ref().filter(is_here).and_then(|cell| map.column_of(cell)))
     });
     let shapes = move || {
         let column_ms = history.map.with(|map| map.as_ref().map_or(1, |map| map.column_ms));
@@ -295,7 +304,7 @@ fn row_chart(map: ContentionMap, name: String, recorded: Memo<Option<ContentionR
         event.stop_propagation();
     };
     let focus = move |_| {
-        let column = map.cell.with_untracked(|cell| cell.as_ref().map(|cell| cell.column));
+        let column = untrack(|| map.column_of(&map.cell.get()?));
         map.select(&name.read_value(), column.unwrap_or_else(|| map.column_count().saturating_sub(1)));
     };
     let value_text = move || {
@@ -350,7 +359,8 @@ fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Op
 
 fn cell_note(map: ContentionMap) -> Option<AnyView> {
     let cell = map.cell.get()?;
-    let [time, blocked] = cell_text(map.history, map.history.row(&cell.name).as_ref(), cell.column)?;
+    let [time, blocked] =
+        cell_text(map.history, map.history.row(&cell.name).as_ref(), map.column_of(&cell)?)?;
     let note = view! {
         <p class="cell-note" data-testid="cell-note">
             <span class="strong num">{time}</span>
