@@ -29,6 +29,7 @@ use zooscope_model::Revision;
 use zooscope_protocol::history::{RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timestamp, ZnodePath};
 
+use self::incidents::Moment;
 use self::periods::{Periods, RecordedFile, folder_bytes, remove_files};
 use self::writer::Writer;
 use crate::config::{self, Config};
@@ -54,6 +55,7 @@ pub struct Recorder(Arc<Shared>);
 struct Shared {
     folder: PathBuf,
     limits: config::History,
+    started: Moment,
     periods: Mutex<Periods>,
     readers: Arc<Semaphore>,
     /// The moments that were last read.
@@ -63,6 +65,8 @@ struct Shared {
 impl Shared {
     /// Deletes old files. Returns whether the disk has room for new ones.
     fn make_room(&self, now: Timestamp) -> bool {
+        // A clock that jumps forward must not delete the recording.
+        let now = now.min(Timestamp(self.started.time.0 + self.started.instant.elapsed().as_millis() as i64));
         self.periods.lock().make_room(&self.folder, self.limits, now)
     }
 }
@@ -87,6 +91,7 @@ impl Recorder {
             periods: Mutex::new(periods),
             folder,
             limits: config.history,
+            started: Moment::now(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             moments: Mutex::default(),
         });
@@ -183,6 +188,8 @@ impl Recorder {
         to: Timestamp,
     ) -> Result<LockRecords, Refusal> {
         const MAX_CONTENDERS: usize = 100_000;
+        // Right after the start there is no file yet.
+        self.wait_until_written(Timestamp::default()).await;
         let (files, gaps) = {
             let periods = self.0.periods.lock();
             (periods.files.clone(), periods.gaps())
@@ -207,24 +214,29 @@ impl Recorder {
         records.await?.ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))
     }
 
-    /// The file that describes a time. Changes of the last second may not be written yet.
-    async fn file_at(&self, at: Timestamp) -> Result<RecordedFile, Refusal> {
+    /// Waits a few seconds for the writer, which commits once a second. Returns whether it has reached this time.
+    async fn wait_until_written(&self, at: Timestamp) -> bool {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         const MAX_POLLS: usize = 60;
-        if at > clock::now() {
-            return Err(Refusal::new(RefusalCode::BadRequest, "`at` is in the future"));
-        }
         let is_written = || {
             let periods = self.0.periods.lock();
-            periods.open_gap.is_some() || periods.files.last().is_none_or(|file| file.until >= at)
+            periods.open_gap.is_some() || periods.files.last().is_some_and(|file| file.until >= at)
         };
         for _ in 0..MAX_POLLS {
-            if is_written() {
-                break;
+            if self.0.limits.keep_days == 0 || is_written() {
+                return true;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        if !is_written() {
+        false
+    }
+
+    /// The file that describes a time.
+    async fn file_at(&self, at: Timestamp) -> Result<RecordedFile, Refusal> {
+        if at > clock::now() {
+            return Err(Refusal::new(RefusalCode::BadRequest, "`at` is in the future"));
+        }
+        if !self.wait_until_written(at).await && !self.0.periods.lock().files.is_empty() {
             return Err(Refusal::new(RefusalCode::Busy, "this moment is not recorded yet; try again"));
         }
         let periods = self.0.periods.lock();

@@ -295,14 +295,15 @@ async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
     wait_for_recording(console).await;
     let moment = clock::now();
 
-    // One hour less than the 14 days that are kept.
-    set_offset("+335h");
+    // More than the 14 days that are kept.
+    set_offset("+30d");
     wait_for_gap(console, "set forward").await;
     client.delete(&holder, None).await.unwrap();
     wait_for_recording(console).await;
     assert_eq!(sessions_at(console, moment).await, [zookeeper::session_id(&client)]);
-    set_offset("+334h");
+    set_offset("+29d");
     wait_for_gap(console, "set back").await;
     hold_lock(&client).await;
     console.wait_for_holder(LOCK).await;
+    assert!(wait_for_recording(console).await.since <= Some(moment));
 }
