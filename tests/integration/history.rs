@@ -227,6 +227,8 @@ async fn step_back_reaches_holder_from_before_the_recording() {
         eventually("the release is recorded", TIMEOUT, async || step("next", start).await.ok_or(()));
     assert_eq!(step("previous", release.await).await, Some(start));
     assert_eq!(sessions_at(&console, start).await, [zookeeper::session_id(&client)]);
+    let session = format!("/clusters/test/sessions/at?session={}&at={start}", zookeeper::session_id(&client));
+    assert!(console.get(&session).await.text.contains(&holder));
     assert_eq!(step("previous", start).await, None);
 }
 

@@ -36,23 +36,24 @@ pub(super) async fn list(
     Ok(Json(sessions.into_iter().map(|session| ClientSessionBody::at(session, now)).collect()))
 }
 
-/// `?session=`.
+/// `?session=&at=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SessionQuery {
     session: String,
+    at: Option<Timestamp>,
 }
 
 /// One session with everything that ends with it.
 pub(super) async fn get(
     cluster: VisibleCluster,
-    Query(SessionQuery { session }): Query<SessionQuery>,
+    Query(SessionQuery { session, at }): Query<SessionQuery>,
 ) -> Result<Json<ClientSessionDetail>, Problem> {
     let session = session
         .parse::<SessionId>()
         .map_err(|error| Problem::new(RefusalCode::BadRequest, format!("`session`: {error}")))?;
     let view = View::Session { session };
-    let detail = match cluster.revision_with_session_info(&view).await.view(&view) {
+    let detail = match cluster.revision_for(&view, at).await?.view(&view) {
         Content::Session(detail) => detail,
         _ => SessionDetail::default(),
     };
@@ -62,7 +63,7 @@ pub(super) async fn get(
         );
         Problem::new(RefusalCode::NotFound, detail)
     };
-    ClientSessionDetail::at(detail, clock::now()).map(Json).ok_or_else(unknown)
+    ClientSessionDetail::at(detail, at.unwrap_or_else(clock::now)).map(Json).ok_or_else(unknown)
 }
 
 /// How each server answered when it was asked for its sessions.
