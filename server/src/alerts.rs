@@ -121,10 +121,10 @@ impl Alerts {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Result<Self, String> {
-        let start = |(index, receiver): (usize, &Receiver)| {
+        let start = |receiver: &Receiver| {
             let (sender, queue) = mpsc::channel(QUEUE_LENGTH);
             let client = http_client::new()?;
-            let mut outbox = Outbox::open(data_dir, index, receiver, queue);
+            let mut outbox = Outbox::open(data_dir, receiver, queue);
             let (own, counts, stop) = (receiver.clone(), counts.clone(), stop.clone());
             tasks.spawn(async move {
                 stop.run_until_cancelled(deliver(&own, &client, &mut outbox, &counts)).await;
@@ -132,7 +132,7 @@ impl Alerts {
             });
             Ok((receiver.clone(), sender))
         };
-        let receivers = receivers.iter().enumerate().map(start).collect::<Result<_, String>>()?;
+        let receivers = receivers.iter().map(start).collect::<Result<_, String>>()?;
         Ok(Self { receivers, public_url, authorizer, counts })
     }
 
@@ -184,7 +184,7 @@ async fn deliver(receiver: &Receiver, client: &reqwest::Client, outbox: &mut Out
     let host = &receiver.host;
     let mut delay = MIN_RETRY_DELAY;
     while let Some(body) = outbox.oldest().await {
-        let result = receiver.post(client, body).await;
+        let result = outbox.save_during(receiver.post(client, &body)).await;
         let count = if result.is_ok() { &counts.delivered } else { &counts.failed };
         count.inc();
         match result {
@@ -197,7 +197,7 @@ async fn deliver(receiver: &Receiver, client: &reqwest::Client, outbox: &mut Out
                         "cannot deliver an alert; trying again"
                     );
                 }
-                tokio::time::sleep(delay).await;
+                outbox.save_during(tokio::time::sleep(delay)).await;
                 delay = (delay * 2).min(MAX_RETRY_DELAY);
                 continue;
             }
@@ -218,23 +218,34 @@ struct Outbox {
 }
 
 impl Outbox {
-    fn open(data_dir: &Path, index: usize, receiver: &Receiver, incoming: mpsc::Receiver<String>) -> Self {
+    fn open(data_dir: &Path, receiver: &Receiver, incoming: mpsc::Receiver<String>) -> Self {
         // After a change of the configuration, saved alerts must not reach another receiver.
-        let identity = format!("{index} {:?} {} {}", receiver.format, receiver.role, receiver.url.expose());
+        let Receiver { url, format, codes, min_severity, path, role, .. } = receiver;
+        let identity = format!("{} {:?}", url.expose(), (format, codes, min_severity, path, role));
         let file = data_dir.join(format!("alerts-{}.json", hex::encode(&sha256(identity.as_bytes())[..8])));
         let saved = std::fs::read(&file).ok().and_then(|json| serde_json::from_slice(&json).ok());
         Self { file, pending: saved.unwrap_or_default(), incoming }
     }
 
-    /// Waits for an alert, and saves new ones.
-    async fn oldest(&mut self) -> Option<&str> {
+    /// Waits for an alert.
+    async fn oldest(&mut self) -> Option<String> {
         if self.pending.is_empty() {
             self.pending.push_back(self.incoming.recv().await?);
             self.save().await;
-        } else if !self.incoming.is_empty() {
+        }
+        self.pending.front().cloned()
+    }
+
+    /// Saves the alerts that arrive until `work` is done.
+    async fn save_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                result = &mut work => return result,
+                Some(body) = self.incoming.recv(), if self.pending.len() < QUEUE_LENGTH => self.pending.push_back(body),
+            }
             self.save().await;
         }
-        self.pending.front().map(String::as_str)
     }
 
     async fn save(&mut self) {
