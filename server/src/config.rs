@@ -73,6 +73,7 @@ pub struct Config {
     pub limits: Limits,
     pub thresholds: Thresholds,
     pub alerts: Vec<Receiver>,
+    pub public_url: Option<String>,
     /// The locks and queues with metrics of their own.
     pub metric_paths: Vec<PathPattern>,
     /// Needed to reload the configuration.
@@ -87,6 +88,7 @@ struct File {
     listen: Option<String>,
     ops_listen: Option<String>,
     base_path: String,
+    public_url: Option<String>,
     drain_s: Option<u64>,
     allowed_hosts: Vec<String>,
     trusted_proxies: Vec<String>,
@@ -223,6 +225,7 @@ impl Config {
             limits: file.limits,
             thresholds: file.thresholds.parse()?,
             alerts: alert::parse_alerts(file.alert)?,
+            public_url: file.public_url.as_deref().map(alert::parse_public_url).transpose()?,
             metric_paths: alert::parse_metric_paths(&file.metric)?,
             flags: flags.clone(),
             hash: String::new(),
@@ -231,6 +234,9 @@ impl Config {
 
     /// The address at which users reach the console. `address` is the one on which it listens.
     pub fn public_url(&self, address: SocketAddr) -> String {
+        if let Some(url) = &self.public_url {
+            return url.clone();
+        }
         if let Some(oidc) = &self.auth.oidc {
             return oidc.redirect_url.trim_end_matches("/oidc/callback").to_owned();
         }
@@ -354,6 +360,7 @@ mod tests {
         let url = |toml: &str| {
             merge(&Flags::default(), toml).unwrap().public_url("127.0.0.1:9180".parse().unwrap())
         };
+        assert_eq!(url("public_url = 'https://a.example:8443/zk/'"), "https://a.example:8443/zk");
         assert_eq!(url(""), "http://127.0.0.1:9180");
         assert_eq!(url("allowed_hosts = ['zk.example']"), "http://zk.example:9180");
         let proxy = "allowed_hosts = ['zk.example']\ntrusted_proxies = ['10.0.0.1/32']\n[auth]\nmode = 'static'\n\

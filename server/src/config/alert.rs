@@ -72,3 +72,10 @@ fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
 pub(super) fn parse_metric_paths(tables: &[MetricTable]) -> Result<Vec<PathPattern>, Error> {
     tables.iter().map(|table| parse_pattern("metric.path", &table.path)).collect()
 }
+
+pub(super) fn parse_public_url(text: &str) -> Result<String, Error> {
+    let url = reqwest::Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url =
+        url.ok_or_else(|| Error::value("public_url", "write an address such as https://ops.example.com"))?;
+    Ok(url.as_str().trim_end_matches('/').to_owned())
+}
