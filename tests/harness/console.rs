@@ -69,7 +69,7 @@ impl Console {
         config: &str,
         http: reqwest::ClientBuilder,
     ) -> Self {
-        Self::launch(arguments, config, http, |_| Command::new(process::binary())).await
+        Self::launch(arguments, config, http, |_| crate::command(process::binary())).await
     }
 
     /// Runs the console without privileges on a read-only file system. Needs root; otherwise the console has the
@@ -124,7 +124,7 @@ impl Console {
         if self.is_running() {
             self.child.kill();
         }
-        let mut command = Command::new(process::binary());
+        let mut command = crate::command(process::binary());
         command.envs(variables.iter().copied());
         (self.child, self.address) =
             process::spawn(command, &self.arguments, self.address(), self.directory.path()).await;

@@ -37,6 +37,15 @@ pub fn print_line(line: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
+/// A command without the variables that configure the tests. The console would refuse them as unknown.
+pub fn command(program: impl AsRef<std::ffi::OsStr>) -> std::process::Command {
+    let mut command = std::process::Command::new(program);
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ZOOSCOPE_")) {
+        command.env_remove(name);
+    }
+    command
+}
+
 /// Writes a file that only its owner can read.
 pub fn write_private_file(folder: &Path, name: &str, text: &str) -> PathBuf {
     let path = folder.join(name);

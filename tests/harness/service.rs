@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use tempfile::TempDir;
@@ -24,7 +24,7 @@ impl Service {
     /// Runs a command line in a new folder with these files. Returns `None` and reports a skipped test if the program is not installed.
     pub fn start(command_line: &str, files: &[(&str, &str)]) -> Option<Self> {
         let mut words = command_line.split_whitespace();
-        let mut command = Command::new(match words.next().expect("a program") {
+        let mut command = crate::command(match words.next().expect("a program") {
             "zooscope" => crate::console::binary(),
             program => require_program(program)?,
         });

@@ -87,10 +87,15 @@ async fn bad_input_ends_with_code_2_and_one_line() {
     for (name, value, expected) in [
         ("ZOOSCOPE__LISSTEN", "x", "correct ZOOSCOPE__LISSTEN"),
         ("ZOOSCOPE__ALERT__0__URL_FILE", "/nowhere", "check its path"),
+        ("ZOOSCOPE__CLUSTER__0__PRODUCTION", "true", "would override"),
         ("ZOOSCOPE__OPS_LISTEN", &in_use, "choose another address"),
         ("ZOOSCOPE__DATA_DIR", "/proc/nowhere", "choose a folder"),
     ] {
-        let (code, output) = run_command_with_env(&["--listen", "127.0.0.1:0"], &[(name, value)]).await;
+        let (code, output) = run_command_with_env(
+            &["--listen", "127.0.0.1:0", "--zookeeper", "127.0.0.1:1"],
+            &[(name, value)],
+        )
+        .await;
         assert!(
             code == Some(2) && output.contains(expected) && output.lines().count() == 1,
             "{name}: {output}"

@@ -25,10 +25,10 @@ fn run_script(name: &str, program: &str) {
     let root = or_skip(is_root().then_some(()).ok_or("it needs root for its namespaces"));
     if root.and(require_program("buildah")).and(require_program(program)).is_some() {
         let script = package_file("packages").join(name);
-        run(Command::new("timeout")
+        run(harness::command("timeout")
             .args(["--signal=KILL", "300", "bash"])
             .arg(script)
-            .env("ZOOSCOPE_DIST", &*PACKAGES));
+            .env("PACKAGES", &*PACKAGES));
     }
 }
 

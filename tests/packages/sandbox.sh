@@ -10,7 +10,7 @@ for folder in /run /var/lib/containers /var/lib/cni /etc/cni; do
 done
 mkdir -p /run/lock /run/test/{target,server,zookeeper}
 cd /run/test
-cp -r "$ZOOSCOPE_DIST" target/dist
+cp -r "$PACKAGES" target/dist
 cp -r "$repository/server/packaging" server
 mount -t tmpfs tmpfs /dev/shm
 tar -xzf target/dist/zooscope.tar.gz

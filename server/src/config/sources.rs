@@ -42,6 +42,11 @@ impl Sources {
         let mut sources = file.as_deref().map(Self::read_file).transpose()?.unwrap_or_default();
         let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         sources.apply(std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))))?;
+        let cluster_key = sources.variable_keys.iter().find(|key| is_within(key, "cluster"));
+        if let Some(key) = cluster_key.filter(|_| !flags.zookeeper.is_empty()) {
+            let why = "--zookeeper and ZOOSCOPE_ZOOKEEPER would override this; set ZOOSCOPE__CLUSTER__0__ZOOKEEPER instead";
+            return invalid(variable_name(key), why);
+        }
         Ok(sources)
     }
 
@@ -66,7 +71,7 @@ impl Sources {
         for (name, text) in variables {
             match name.strip_prefix(PREFIX) {
                 Some(key) => values.push((key.to_ascii_lowercase().replace("__", "."), parse_value(&text))),
-                None => refuse_single_underscores(&name)?,
+                None => refuse_unknown(&name)?,
             }
         }
         // Entry 2 of a list must exist before entry 10.
@@ -134,37 +139,31 @@ fn is_within(key: &str, parent: &str) -> bool {
 }
 
 /// Otherwise a console with `ZOOSCOPE_AUTH_MODE` would start without sign-in.
-fn refuse_single_underscores(name: &str) -> Result<(), Error> {
-    const KEYS: [&str; 18] = [
-        "ALERT_",
-        "ALLOWED_HOSTS",
-        "AUDIT_",
-        "AUTH_",
-        "BASE_PATH",
-        "CLUSTER_",
-        "DEAD_LETTER_",
-        "DRAIN_S",
-        "HISTORY_",
-        "LIMITS_",
-        "MASK_",
-        "METRIC_",
-        "OPS_LISTEN",
-        "POLICY_",
-        "RECIPE_",
-        "THRESHOLDS_",
-        "TLS_",
-        "TRUSTED_PROXIES",
+fn refuse_unknown(name: &str) -> Result<(), Error> {
+    const KNOWN: [&str; 12] = [
+        "CLIENT_LOG",
+        "CLUSTER",
+        "CONFIG",
+        "DATA_DIR",
+        "LISTEN",
+        "LOG",
+        "LOG_FORMAT",
+        "PYTHON",
+        "READ_ONLY",
+        "TOKEN",
+        "URL",
+        "ZOOKEEPER",
     ];
-    let is_key =
-        name.strip_prefix("ZOOSCOPE_").is_some_and(|rest| KEYS.iter().any(|key| rest.starts_with(key)));
-    let is_service_link = name.contains("_SERVICE_") || name.contains("_PORT");
-    if is_key && !is_service_link {
-        return invalid(
-            name,
-            "unknown variable; separate its parts with two underscores, as in ZOOSCOPE__AUTH__MODE",
-        );
+    let Some(rest) = name.strip_prefix("ZOOSCOPE_") else { return Ok(()) };
+    let is_from_kubernetes = name.contains("_SERVICE_") || name.contains("_PORT");
+    let is_from_tests = matches!(rest, "BIN" | "FAILPOINTS") || rest.starts_with("PEERS_");
+    if KNOWN.contains(&rest) || is_from_kubernetes || is_from_tests {
+        return Ok(());
     }
-    Ok(())
+    invalid(
+        name,
+        "unknown variable; check its spelling, and write keys with two underscores, as in ZOOSCOPE__AUTH__MODE",
+    )
 }
 
 /// Text needs no quotes. No key takes a TOML date or a fraction, so these are text, too.
@@ -260,6 +259,7 @@ mod tests {
             "ZOOSCOPE__CLUSTER__1__NAME",
             "ZOOSCOPE__CLUSTER__NAME",
             "ZOOSCOPE_AUTH_MODE",
+            "ZOOSCOPE_READONLY",
         ] {
             let mut sources = Sources::default();
             let applied = sources.apply([(name.to_owned(), "x".to_owned())].into_iter());

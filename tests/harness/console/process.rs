@@ -27,10 +27,10 @@ exec setpriv --reuid=65534 --regid=65534 --clear-groups --inh-caps=-all --boundi
 pub(super) fn sandbox_command(folder: &Path) -> Command {
     const NOBODY: u32 = 65_534;
     if !is_root() {
-        return Command::new(binary());
+        return crate::command(binary());
     }
     std::os::unix::fs::chown(folder, Some(NOBODY), Some(NOBODY)).expect("root can change the owner");
-    let mut command = Command::new("unshare");
+    let mut command = crate::command("unshare");
     command.args(["--mount", "sh", "-c", SANDBOX_SCRIPT, "sh"]).arg(folder).arg(binary());
     command
 }
@@ -70,7 +70,7 @@ pub async fn run_command(arguments: &[&str]) -> (Option<i32>, String) {
 /// Like [`run_command`], with environment variables.
 pub async fn run_command_with_env(arguments: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String) {
     let directory = tempfile::tempdir().expect("a directory");
-    let output = tokio::process::Command::new(binary())
+    let output = tokio::process::Command::from(crate::command(binary()))
         .args(arguments)
         .envs(variables.iter().copied())
         .current_dir(directory.path())
