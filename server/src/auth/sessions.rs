@@ -14,7 +14,7 @@ use zooscope_protocol::{AuthMode, Role, Timestamp};
 use super::{Principal, SessionKey};
 use crate::clock;
 use crate::secret::{random_id, sha256};
-use crate::storage::{FileError, write_atomic_unsynced};
+use crate::storage::{FileError, sync_folder, write_atomic_unsynced};
 
 const MAX_AGENT_CHARS: usize = 200;
 
@@ -153,7 +153,10 @@ impl Sessions {
         if ended > 0
             && let Some(file) = &*self.file.lock()
         {
-            std::fs::remove_file(file).ok();
+            let removed = std::fs::remove_file(file).and_then(|()| file.parent().map_or(Ok(()), sync_folder));
+            if let Some(error) = removed.err().filter(|error| error.kind() != std::io::ErrorKind::NotFound) {
+                tracing::error!(%error, "cannot delete sessions.json; a restart may revive an ended session");
+            }
             self.unsaved.store(true, Ordering::Relaxed);
         }
         ended
