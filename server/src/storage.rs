@@ -11,6 +11,8 @@ use std::time::Duration;
 use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
 
 const LOCK_FILE: &str = "console.lock";
+/// Raise it when an older version could no longer use the data folder.
+const FORMAT: u32 = 1;
 /// How long a connection waits for the lock of another process.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -20,6 +22,10 @@ pub enum Error {
         "data_dir: another console is running on `{0}`; stop it, or start this one with another --data-dir"
     )]
     InUse(PathBuf),
+    #[error(
+        "data_dir: `{0}` was written by a newer version of Zooscope; start that one, or restore a backup"
+    )]
+    Newer(PathBuf),
     #[error("data_dir: choose a folder that this user can write to")]
     File(#[from] FileError),
 }
@@ -47,9 +53,18 @@ pub(crate) fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     let file = private_file().truncate(false).open(&path);
     let file = file.map_err(|source| FileError::new("open", &path, source))?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => check_format(data_dir).map(|()| file),
         Err(TryLockError::WouldBlock) => Err(Error::InUse(data_dir.to_owned())),
         Err(TryLockError::Error(source)) => Err(FileError::new("lock", &path, source).into()),
+    }
+}
+
+fn check_format(data_dir: &Path) -> Result<(), Error> {
+    let path = data_dir.join("format");
+    match std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse::<u32>().ok()) {
+        Some(FORMAT) => Ok(()),
+        Some(found) if found > FORMAT => Err(Error::Newer(data_dir.to_owned())),
+        _ => Ok(write_atomic_unsynced(&path, format!("{FORMAT}\n").as_bytes())?),
     }
 }
 

@@ -1,6 +1,5 @@
 //! What containers and Kubernetes need: variables, the one-time key, the second listener and restarts.
 
-use std::os::unix::fs::FileExt as _;
 use std::process::Command;
 
 use harness::console::{run_command, run_command_with_env};
@@ -106,15 +105,11 @@ async fn bad_input_ends_with_code_2_and_one_line() {
 
 #[tokio::test]
 async fn newer_data_folder_is_refused() {
-    /// The last byte of `user_version` in the header of an SQLite file.
-    const VERSION_OFFSET: u64 = 63;
     let mut console = Console::start("127.0.0.1:1").await;
-    console.get("/clusters").await;
-    terminate(&console);
-    wait_for_exit(&mut console).await;
+    console.kill();
     let folder = console.data_dir();
-    let database = std::fs::File::options().write(true).open(folder.join("audit.db")).unwrap();
-    database.write_all_at(&[99], VERSION_OFFSET).unwrap();
+    let format: u32 = std::fs::read_to_string(folder.join("format")).unwrap().trim().parse().unwrap();
+    std::fs::write(folder.join("format"), (format + 1).to_string()).unwrap();
     let (code, output) =
         run_command(&["--listen", "127.0.0.1:0", "--data-dir", folder.to_str().unwrap()]).await;
     assert!(code == Some(2) && output.contains("newer version of Zooscope"), "{output}");
