@@ -153,15 +153,18 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Release { path, session, flags } => return actions::release(&path, session, &flags).await,
         Command::Requeue { path, flags } => return actions::requeue(&path, &flags).await,
     };
-    let (flags, needs_console) = match &view {
+    let (flags, is_past) = match &view {
         View::Locks(flags) | View::Queues(flags) | View::Findings { flags, .. } => (flags, false),
         View::Tree { root: znode, .. } | View::Get(znode) => (&znode.flags, false),
         View::Who { lock, at } => (&lock.flags, at.is_some()),
         View::History { lock, .. } => (&lock.flags, true),
     };
-    let client = Client::connect(&flags.connection, needs_console).await?;
+    let client = Client::connect(&flags.connection, is_past).await?;
+    if client.is_direct() && matches!(view, View::Findings { .. }) && !flags.watch {
+        eprintln!("Queues that do not move are found only with a running console or with --watch.");
+    }
     tokio::select! {
-        result = show(&client, &view, flags, needs_console) => result,
+        result = show(&client, &view, flags, is_past) => result,
         () = zooscope::interrupted() => if flags.watch { Ok(()) } else { Err(Failure::runtime("interrupted")) },
     }
 }
@@ -169,6 +172,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 async fn show(client: &Client, view: &View, flags: &ViewFlags, is_past: bool) -> Result<(), Failure> {
     const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
     let mut shown = None;
+    let is_check = matches!(view, View::Findings { fail_on: Some(_), .. });
     loop {
         let render = async {
             if !is_past {
@@ -177,10 +181,11 @@ async fn show(client: &Client, view: &View, flags: &ViewFlags, is_past: bool) ->
             views::render(client, view, flags.json).await
         };
         match render.await {
-            // For example, ZooKeeper deletes the directory of an idle lock.
-            Err(failure) if shown.is_some() => {
-                eprintln!("zooscope: {}", one_line(&failure.message));
-                shown = Some(Vec::new());
+            // Keep watching. For example, ZooKeeper deletes the directory of an idle lock.
+            Err(failure) if shown.is_some() && failure.exit_code == 1 && !is_check => {
+                if shown.replace(Vec::new()) != Some(Vec::new()) {
+                    eprintln!("zooscope: {}", one_line(&failure.message));
+                }
             }
             Err(failure) => return Err(failure),
             Ok(views::Output { mut bytes, failure }) => {

@@ -129,7 +129,7 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
     }
     if from_json::<ApprovalRequired>(&answer).is_ok() {
         return Err(Failure::runtime(
-            "another person must approve this on the page Approvals; then repeat the command (needs_approval)",
+            "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
         ));
     }
     let ExecutionResult { outcome, refusal, audit_id, .. } = from_json(&answer)?;

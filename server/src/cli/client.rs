@@ -106,6 +106,10 @@ impl Client {
         Ok(Self { url: parse_url(DEFAULT_URL, false)?, cluster, transport })
     }
 
+    pub(super) fn is_direct(&self) -> bool {
+        matches!(self.transport, Transport::InProcess { .. })
+    }
+
     async fn clusters(&self) -> Result<Vec<ClusterBody>, Failure> {
         from_json(&parse_json(&self.request("", &[], None).await?)?)
     }
@@ -198,7 +202,7 @@ impl Client {
         let message = one_line(&format!("{detail} ({code})"));
         Err(match status {
             StatusCode::UNAUTHORIZED => {
-                Failure::usage(format!("{message}; set ZOOSCOPE_TOKEN or --token-file"))
+                Failure::usage(format!("{message}; set ZOOSCOPE_TOKEN, or read directly with --zookeeper"))
             }
             StatusCode::BAD_REQUEST => Failure::usage(message),
             _ => Failure::runtime(message),

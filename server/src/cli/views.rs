@@ -100,11 +100,14 @@ async fn warn_about_gap(client: &Client, at: Timestamp) -> Result<(), Failure> {
 fn locks(mut page: Page<LockBody>) -> String {
     page.items.sort_by(|first, second| first.lock.order(&second.lock, Default::default()));
     let row = |LockBody { lock, held_ms, longest_wait_ms, .. }| {
+        // If the console has not seen the hand-over, the time includes the holder's wait.
+        let bound = if lock.held_seen { "" } else { "≤ " };
+        let held = cell(held_ms.map(|ms| format!("{bound}{}", format_duration(ms))));
         [
             cell(&lock.path),
             cell(lock.kind),
             holder(&lock),
-            duration(held_ms),
+            held,
             cell(lock.blocked),
             duration(longest_wait_ms),
         ]
