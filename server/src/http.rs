@@ -10,13 +10,13 @@ mod contention;
 mod download;
 mod export;
 mod extractors;
-mod first_look;
 mod health;
 mod history;
 mod incidents;
 mod locks;
 mod login;
 mod middleware;
+mod one_time_key;
 mod openapi;
 mod problem;
 mod queues;
@@ -163,7 +163,7 @@ pub fn router(app: App) -> Router {
         .method_not_allowed_fallback(method_not_allowed)
         // `extractors::Body` has its own limit.
         .layer(DefaultBodyLimit::disable())
-        .layer(from_fn_with_state(app.clone(), first_look::require_key))
+        .layer(from_fn_with_state(app.clone(), one_time_key::require_key))
         .layer(from_fn_with_state(app.clone(), middleware::identify))
         .layer(from_fn_with_state(app.clone(), middleware::check_origin))
         .layer(CatchPanicLayer::custom(handle_panic))

@@ -134,7 +134,7 @@ pub(crate) fn EnvironmentLabel() -> impl IntoView {
     dynamic(move || environment.read().as_ref().and_then(environment_label))
 }
 
-/// Classes of the outermost element: environment colour, and whether the data may be outdated. Tracks.
+/// Classes of the outermost element: environment colour, and whether the data may be outdated. Reactive.
 pub(crate) fn frame_class(cluster: ClusterState) -> String {
     let mut class = "app".to_owned();
     if cluster.is_stale() {

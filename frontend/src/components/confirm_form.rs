@@ -16,7 +16,7 @@ use crate::router::site_url;
 use crate::state::CurrentUser;
 use crate::{api, text};
 
-/// Tracks.
+/// Reactive.
 pub(crate) fn is_reason_missing(reason: RwSignal<String>) -> bool {
     // Same as on the server.
     reason.read().trim().chars().count() < 3
@@ -30,7 +30,7 @@ pub(crate) struct ConfirmFields {
 }
 
 impl ConfirmFields {
-    /// What is missing to execute the plan. Tracks.
+    /// What is missing to execute the plan. Reactive.
     pub(crate) fn missing(
         self,
         requirements: &Requirements,

@@ -108,7 +108,7 @@ impl RecipeForm {
         self.unique.set(declaration.unique_names);
     }
 
-    /// `None` while a required field is empty. Tracks.
+    /// `None` while a required field is empty. Reactive.
     fn declaration(self) -> Option<Declaration> {
         let kind = self.kind.get();
         let typed =

@@ -29,7 +29,7 @@ impl Router {
         router
     }
 
-    /// The current route; `None` if the URL is not a page of this site. Tracks.
+    /// The current route; `None` if the URL is not a page of this site. Reactive.
     pub(crate) fn route(self) -> Option<Route> {
         self.route.get()
     }
@@ -38,7 +38,7 @@ impl Router {
         self.route.with(|route| route.as_ref().map(|route| route.cluster.clone()).unwrap_or_default())
     }
 
-    /// Whether the URL has a moment in the past. Tracks.
+    /// Whether the URL has a moment in the past. Reactive.
     pub(crate) fn is_rewound(self) -> bool {
         self.route.with(|route| route.as_ref().is_some_and(|route| route.rewound_to().is_some()))
     }
@@ -52,7 +52,7 @@ impl Router {
             .with(|route| route.as_ref().and_then(|route| route.get(key)).unwrap_or_default().to_owned())
     }
 
-    /// A page of the current cluster, at the same moment. Tracks.
+    /// A page of the current cluster, at the same moment. Reactive.
     pub(crate) fn link(self, page: Page) -> Route {
         self.route.with(|route| match route {
             Some(route) => route.link(page),
@@ -64,7 +64,7 @@ impl Router {
         self.link(page).href()
     }
 
-    /// The option whose URL name is the value of a query parameter. Tracks.
+    /// The option whose URL name is the value of a query parameter. Reactive.
     pub(crate) fn option<T: Copy>(self, key: &str, options: &[UrlOption<T>]) -> T {
         let name = self.query(key);
         options.iter().find(|(_, known, _)| *known == name).unwrap_or(&options[0]).0

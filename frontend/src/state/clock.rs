@@ -33,12 +33,12 @@ impl Clock {
         }
     }
 
-    /// The time that the page shows. Tracks.
+    /// The time that the page shows. Reactive.
     pub(crate) fn now(self) -> i64 {
         self.moment.get().map_or_else(|| self.present.get(), |moment| moment.0)
     }
 
-    /// The real time, also while the page shows the past. Tracks.
+    /// The real time, also while the page shows the past. Reactive.
     pub(crate) fn present(self) -> Timestamp {
         Timestamp(self.present.get())
     }

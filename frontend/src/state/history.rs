@@ -117,34 +117,34 @@ impl History {
         });
     }
 
-    /// The moment in the past that the page shows. Tracks.
+    /// The moment in the past that the page shows. Reactive.
     pub(crate) fn moment(self) -> Option<Timestamp> {
         self.clock.moment.get()
     }
 
-    /// The range of the chart. Tracks.
+    /// The range of the chart. Reactive.
     pub(crate) fn axis(self) -> TimeRange {
         let loaded = self.map.with(|map| map.as_ref().map(|map| TimeRange { from: map.from, to: map.to }));
         loaded.unwrap_or_else(|| self.range.get())
     }
 
-    /// The gaps in the range of the chart. Tracks.
+    /// The gaps in the range of the chart. Reactive.
     pub(crate) fn gaps(self) -> Vec<RecordingGap> {
         self.map.with(|map| map.as_ref().map(|map| map.gaps.clone()).unwrap_or_default())
     }
 
-    /// Tracks.
+    /// Reactive.
     pub(crate) fn gap_at(self, at: Timestamp) -> Option<RecordingGap> {
         let is_in = |gap: &RecordingGap| gap.since <= at && gap.until.is_none_or(|until| at < until);
         self.gaps().into_iter().find(is_in)
     }
 
-    /// One row of the map. Tracks.
+    /// One row of the map. Reactive.
     pub(crate) fn row(self, name: &str) -> Option<ContentionRow> {
         self.map.with(|map| map.as_ref()?.rows.iter().find(|row| row.name == name).cloned())
     }
 
-    /// The time of one column of the map, without the future. Tracks.
+    /// The time of one column of the map, without the future. Reactive.
     pub(crate) fn column(self, index: usize) -> Option<TimeRange> {
         let now = untrack(|| self.clock.present());
         self.map.with(|map| {

@@ -43,7 +43,7 @@ impl Permissions {
         Self { user, inner: StoredValue::new_local(Inner::default()) }
     }
 
-    /// `None` if the action is allowed, and until the server has answered. Tracks.
+    /// `None` if the action is allowed, and until the server has answered. Reactive.
     pub(crate) fn disabled_reason(self, cluster: &str, path: &str, permission: &str) -> Option<String> {
         let response = self.path_permissions(cluster, path)?;
         let response = response.read();

@@ -129,7 +129,7 @@ impl Stream {
         self.heartbeats.with(|(heartbeats, _)| heartbeats.get(at).copied())
     }
 
-    /// Milliseconds since the last heartbeat. Tracks.
+    /// Milliseconds since the last heartbeat. Reactive.
     pub(crate) fn ms_since_heartbeat(self) -> u64 {
         self.clock.present();
         self.heartbeats.with(|(_, received_at)| u64::try_from(browser_time_ms() - received_at).unwrap_or(0))
@@ -317,7 +317,7 @@ impl ViewHandle {
         }
     }
 
-    /// Reads the content; `None` until it has arrived. Tracks.
+    /// Reads the content; `None` until it has arrived. Reactive.
     pub(crate) fn read<C: ViewContent, T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
         self.with(|content| content.and_then(C::of).map(read))
     }
@@ -335,7 +335,7 @@ impl ViewHandle {
     }
 
     /// Whether there is content to show. Lists are empty until the first scan has finished, which must not look like
-    /// an empty cluster. Tracks.
+    /// an empty cluster. Reactive.
     pub(crate) fn is_ready(self) -> bool {
         !self.unavailable.is_some_and(|unavailable| unavailable.get())
             && self.with(|content| content.is_some())

@@ -101,19 +101,19 @@ impl CurrentUser {
         self.with(|session| session.frozen.clone()).flatten()
     }
 
-    /// Milliseconds since the last step-up; `None` if it is never required. Tracks.
+    /// Milliseconds since the last step-up; `None` if it is never required. Reactive.
     pub(crate) fn ms_since_step_up(self) -> Option<u64> {
         self.clock.present();
         let since = u64::try_from(browser_time_ms() - self.received_at.get()).unwrap_or(0);
         self.with(|session| session.proved_ms).flatten().map(|ms| ms.saturating_add(since))
     }
 
-    /// Changes when permissions may have changed. Tracks.
+    /// Changes when permissions may have changed. Reactive.
     pub(crate) fn version(self) -> u64 {
         self.version.get()
     }
 
-    /// Requests that have not expired; `None` until they are loaded. Tracks.
+    /// Requests that have not expired; `None` until they are loaded. Reactive.
     pub(crate) fn approvals(self) -> Option<Result<Vec<ApprovalBody>, ApiError>> {
         let now = self.clock.present();
         self.approvals.with(|requests| match requests {
@@ -136,7 +136,7 @@ impl CurrentUser {
         requests
     }
 
-    /// Requests of others that the user may decide, and own ones that were approved. Tracks.
+    /// Requests of others that the user may decide, and own ones that were approved. Reactive.
     pub(crate) fn pending_count(self) -> usize {
         let Some(Ok(requests)) = self.approvals() else { return 0 };
         let approver = self.with(|session| session.approver).unwrap_or(false);

@@ -123,7 +123,7 @@ fn check_segment(segment: &str) -> Result<(), PathError> {
     match segment {
         "" => Err(PathError::EmptySegment),
         "." | ".." => Err(PathError::Relative),
-        // Almost every name is of these, and there may be a million of them.
+        // Fast path for common names.
         _ if segment.bytes().all(|byte| matches!(byte, b' '..=b'~')) => Ok(()),
         _ if segment.chars().any(refused) => Err(PathError::Character),
         _ => Ok(()),

@@ -130,7 +130,7 @@ impl Reader {
         self.throttle.lock().limits().batch_bytes()
     }
 
-    /// Counts the requests of other clients from time to time, because a scan needs no limits without them.
+    /// Counts the requests of other clients from time to time. Scans are not throttled while the server is idle.
     async fn detect_other_clients(&self) {
         if self.throttle.lock().needs_count(Instant::now()) {
             let count = self.session.count_other_requests().await;

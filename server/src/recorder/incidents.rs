@@ -22,7 +22,7 @@ const MAX_SESSIONS: usize = 100;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentRecord {
     pub id: u64,
-    /// As it was when it had the highest severity.
+    /// The finding at its peak severity.
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
@@ -61,7 +61,7 @@ struct OpenIncident {
     gone_since: Option<Moment>,
 }
 
-/// An alert that is due, with the severity in the last one.
+/// An alert that is due, with the previously announced severity.
 pub(super) type DueAlert = (Arc<IncidentRecord>, Option<Severity>);
 
 impl Moment {

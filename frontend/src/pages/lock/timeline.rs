@@ -165,7 +165,7 @@ impl TimelineState {
         self.show(TimeRange::ending_at(now, self.range.get_untracked().span_ms()));
     }
 
-    /// Tracks.
+    /// Reactive.
     fn selected(self) -> Timestamp {
         self.cursor.get().unwrap_or_else(|| self.range.get().to)
     }
@@ -184,7 +184,7 @@ impl TimelineState {
         self.history.open(untrack(|| self.selected()));
     }
 
-    /// Reads the loaded timeline. Tracks.
+    /// Reads the loaded timeline. Reactive.
     fn with<T>(self, read: impl FnOnce(&LockTimeline, Timestamp) -> T) -> Option<T> {
         self.loaded.with(|loaded| loaded.as_ref().map(|loaded| read(&loaded.timeline, loaded.at)))
     }

@@ -105,7 +105,7 @@ impl EntryFields {
         }
     }
 
-    /// Errors: what is missing. Tracks.
+    /// Errors: what is missing. Reactive.
     fn entry(self) -> Result<AclEntry, &'static str> {
         let (name, password) = (self.name.get().trim().to_owned(), self.password.get());
         let (scheme, id) = match self.scheme.get() {

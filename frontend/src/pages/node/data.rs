@@ -55,7 +55,6 @@ fn stored_data(node: &Node) -> ZnodeData {
     ZnodeData { bytes: node.data.0.clone(), truncated: node.truncated, is_queue_item, ..ZnodeData::default() }
 }
 
-/// What is shown, and how.
 #[derive(Clone, Copy)]
 struct ViewState {
     stored: Memo<ZnodeData>,
@@ -66,7 +65,7 @@ struct ViewState {
     selected_format: RwSignal<Option<DataFormat>>,
     format: Memo<DataFormat>,
     max_text_bytes: RwSignal<usize>,
-    /// The text, and whether it continues.
+    /// The text, and whether it is truncated.
     rendered: Memo<(String, bool)>,
 }
 
