@@ -72,7 +72,8 @@ pub(crate) async fn ended_session_returns_after_sign_in() {
     let Some(browser) = Browser::start().await else { return };
     open_as(&browser, &fixture.console, "ann", "tree?path=/zookeeper").await;
     // Signed out in another window.
-    browser.script("fetch('/api/v1/logout', {method: 'POST', headers: {'x-zooscope': '1'}})").await;
+    let logout = fixture.console.url("/api/v1/logout");
+    browser.script(&format!("fetch('{logout}', {{method: 'POST', headers: {{'x-zooscope': '1'}}}})")).await;
     browser.find(SIGN_IN_PAGE).await;
     sign_in(&browser, "ann").await;
     wait_until_live(&browser).await;
