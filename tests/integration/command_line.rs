@@ -33,6 +33,8 @@ async fn reading_works_directly_and_through_console() {
             .await
             .unwrap();
     }
+    // A waiter without this watch would be a critical finding.
+    let _watch = clients[1].get_and_watch_data(&format!("/app/lock/{}", kazoo_contender(0))).await.unwrap();
     create_items(&clients[0], "/app/queue", "item", 3).await;
     zookeeper::create_children(&clients[0], "/many", "n", 10_001, b"").await;
     zookeeper::put(&clients[0], "/app/a&b", b"one\r\ntwo").await;
