@@ -5,10 +5,10 @@ use crate::timeline::{Shape, columns};
 /// The classes of the levels, the lowest first.
 pub const LEVEL_CLASSES: [&str; 4] = ["heat-1", "heat-2", "heat-3", "heat-4"];
 
-/// The blocked time of a column at which each level but the first starts. They correspond to 0.1, 0.5 and 2 waiting
+/// The blocked time of a column at which each level but the first starts. They correspond to 0.5, 2 and 10 waiting
 /// clients on average.
 pub fn level_bounds(column_ms: u64) -> [u64; 3] {
-    [column_ms / 10, column_ms / 2, column_ms * 2]
+    [column_ms / 2, column_ms * 2, column_ms * 10]
 }
 
 /// Colour and height both show the blocked time.
@@ -44,9 +44,9 @@ mod tests {
         };
         assert_eq!(classes(0), [""; 0]);
         assert_eq!(classes(1), ["heat-1"]);
-        assert_eq!(classes(6_000), ["heat-2"]);
-        assert_eq!(classes(119_999), ["heat-3"]);
-        assert_eq!(classes(120_000), ["heat-4"]);
+        assert_eq!(classes(30_000), ["heat-2"]);
+        assert_eq!(classes(599_999), ["heat-3"]);
+        assert_eq!(classes(600_000), ["heat-4"]);
     }
 
     #[test]
