@@ -161,7 +161,7 @@ impl Config {
     pub fn settings(&self) -> Result<Vec<Setting>, Error> {
         let (flags, mut resolved) = (&self.flags, Vec::new());
         let mut add = |key: &str, value: toml::Value, source: String| {
-            resolved.push(Setting { key: key.to_owned(), value, source })
+            resolved.push(Setting { key: key.to_owned(), value, source });
         };
         let flag = |name: &str| {
             let is_argument = std::env::args_os()

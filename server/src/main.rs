@@ -143,7 +143,7 @@ fn run(command: Command) -> Result<(), Failure> {
             print(script)?;
         }
         Command::Man { folder } => {
-            clap_mangen::generate_to(Cli::command(), folder).context("cannot write the man pages")?
+            clap_mangen::generate_to(Cli::command(), folder).context("cannot write the man pages")?;
         }
         Command::HashPassword => println!("{}", hash_password().map_err(Failure::usage)?.as_str()),
         Command::CheckConfig(flags) => print_summary(&Config::load(&flags)?),

@@ -206,7 +206,7 @@ fn flatten(table: Table) -> BTreeMap<String, Value> {
     while let Some((key, value)) = open.pop() {
         match value {
             Value::Table(table) => {
-                open.extend(table.into_iter().map(|(name, value)| (format!("{key}.{name}"), value)))
+                open.extend(table.into_iter().map(|(name, value)| (format!("{key}.{name}"), value)));
             }
             Value::Array(list) if list.iter().any(Value::is_table) => {
                 open.extend(
