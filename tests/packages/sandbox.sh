@@ -74,4 +74,3 @@ shows_locks() {
 }
 
 trap 'echo "failed in line $LINENO: $BASH_COMMAND" >&2' ERR
-set -E
