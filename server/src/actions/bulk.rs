@@ -1,6 +1,6 @@
 //! Bulk jobs: one action on many items or znodes, in batches. Each batch is a transaction with its own audit entries.
 //!
-//! A job goes on if the browser is closed, but not if the server stops.
+//! A job continues if the browser is closed, but not if the server stops.
 
 mod planning;
 mod runner;

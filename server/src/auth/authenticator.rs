@@ -89,7 +89,7 @@ struct LoadedConfig {
 pub struct Error(String);
 
 impl Authenticator {
-    /// A stream of a user whom a proxy authenticated ends after this time, so that the proxy authenticates them again.
+    /// Streams end after this time, so that the proxy authenticates the user again.
     const PROXY_STREAM_LIFETIME: Duration = Duration::from_secs(900);
 
     pub fn new(

@@ -206,7 +206,7 @@ impl NamedZnode<'_> {
                 .session
                 .map(|_| self.member(MemberKind::TaskflowClaim, LockMode::Exclusive, 0, number));
         }
-        // The data of a participant of Curator's double barrier is its address. A uuid with JSON is a service.
+        // In a Curator double barrier, each participant stores its address. A uuid with JSON is a service.
         let is_participant = is_uuid(self.name) && !self.znode.data().starts_with(b"{");
         self.unnumbered_member(if is_participant {
             MemberKind::CuratorParticipant
