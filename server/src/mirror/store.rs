@@ -280,7 +280,11 @@ impl Writer {
             self.tree = self.tree.repacked();
         }
         let (tree, info) = (self.tree.clone(), self.info.clone());
-        self.mirror.shared.values.record(&self.mirror.current().tree, &tree);
+        let before = self.mirror.current();
+        // The first scan replaces no values, and its difference would list every znode.
+        if before.info.status != ClusterStatus::Scanning {
+            self.mirror.shared.values.record(&before.tree, &tree);
+        }
         let published = self.mirror.publish(|newest| Some(newest.next(tree, info, clock::now())));
         self.info.znodes = published.info.znodes;
     }
