@@ -134,7 +134,7 @@ fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Serve(flags) => block_on(serve(Config::load(&flags)?))?,
         Command::Demo(flags) => block_on(run_demo(flags))?,
-        Command::Client(command) => block_on(cli::run(command))?,
+        Command::Client(command) => run_client(command)?,
         Command::DemoClients { zookeeper } => block_on(run_demo_clients(zookeeper))?,
         Command::Config(flags) => print_settings(&Config::load(&flags)?)?,
         Command::Completions { shell } => {
@@ -256,6 +256,14 @@ async fn test_alert(config: &Config) -> anyhow::Result<()> {
 
 fn block_on<E: Into<Failure>>(work: impl Future<Output = Result<(), E>>) -> Result<(), Failure> {
     tokio::runtime::Runtime::new().context("cannot start threads")?.block_on(work).map_err(Into::into)
+}
+
+fn run_client(command: cli::Command) -> Result<(), Failure> {
+    let runtime = tokio::runtime::Runtime::new().context("cannot start threads")?;
+    let result = runtime.block_on(cli::run(command));
+    // Don't wait until the mirror is freed znode by znode.
+    runtime.shutdown_background();
+    result
 }
 
 async fn serve(config: Config) -> Result<(), zooscope::Error> {

@@ -134,7 +134,7 @@ impl Client {
                     )));
                 }
             }
-            tokio::time::sleep((start.elapsed() / 20).max(Duration::from_millis(5))).await;
+            tokio::time::sleep((start.elapsed() / 50).max(Duration::from_millis(5))).await;
         }
     }
 
