@@ -1,6 +1,6 @@
 //! One cluster's tree, kept up to date by a recursive watch and batched reads.
 //!
-//! The [`follower`] connects, scans the tree and then reads the znodes that the [`watch`] reports as changed. Only its [`Writer`]
+//! The [`follower`] connects, scans the tree and then reads the znodes that the watch reports as changed. Only its [`Writer`]
 //! changes the tree. Everything else reads revisions through [`Mirror`].
 
 mod follower;
@@ -9,7 +9,6 @@ mod reader;
 mod store;
 mod throttle;
 mod values;
-mod watch;
 
 pub use follower::follow;
 pub use journal::Journal;

@@ -10,26 +10,27 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 use zooscope_model::{PutResult, SessionReport};
 use zooscope_protocol::{ClusterStatus, EventKind, ZnodePath};
 
-use super::Writer;
-use super::reader::{FetchedZnode, Reader, denied_record, readable_record, scan};
+use super::reader::{DirtyPaths, FetchedZnode, Reader, denied_record, readable_record, scan};
 use super::throttle::Limits;
-use super::watch::{DirtyPaths, Health, spawn_health_probe, spawn_watch_task};
+use super::{Mirror, Writer};
 use crate::clock;
 use crate::config::Cluster;
 use crate::telemetry::error_chain;
-use crate::zookeeper::{ConnectionState, Error, Session, server_version};
+use crate::zookeeper::{ConnectionState, Error, Session, Watch, WatchEvent, server_version};
 
 /// The shortest and the longest pause between two attempts to connect.
 const RECONNECT_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 /// The pause before the next attempt with a server that is too old.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(10);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a cluster that stays disconnected is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -94,9 +95,7 @@ enum State {
 /// A session with a watch on the whole tree.
 #[derive(Debug)]
 struct ActiveSession {
-    session: Session,
     reader: Arc<Reader>,
-    dirty: Arc<DirtyPaths>,
     health: watch::Receiver<Health>,
     _tasks: [AbortOnDropHandle<()>; 2],
 }
@@ -148,13 +147,12 @@ impl Follower {
         if session.stat(&ZnodePath::root()).await?.is_none() {
             return Err(ConnectError::NoChroot);
         }
-        let dirty = Arc::new(DirtyPaths::default());
         let mirror = self.writer.mirror.clone();
-        let watch_task = spawn_watch_task(session.watch().await?, dirty.clone(), mirror.clone());
+        let watch_task = spawn_watch_task(session.watch().await?, reader.clone(), mirror.clone());
         info!(cluster = self.cluster.name, session = %session.id(), version, "connected to ZooKeeper");
-        self.writer.set_reader(&reader, &dirty, version);
-        let (health_probe, health) = spawn_health_probe(session.clone(), mirror);
-        Ok(ActiveSession { session, reader, dirty, health, _tasks: [watch_task, health_probe] })
+        self.writer.set_reader(&reader, version);
+        let (health_probe, health) = spawn_health_probe(session, mirror);
+        Ok(ActiveSession { reader, health, _tasks: [watch_task, health_probe] })
     }
 
     /// Reads and publishes the whole tree. Returns the znodes that may not be read.
@@ -167,7 +165,7 @@ impl Follower {
             self.writer.set_status(ClusterStatus::Scanning, None);
         }
         let started = Instant::now();
-        active.dirty.reset();
+        active.reader.dirty.reset();
         let writer = &mut self.writer;
         let before = writer.tree.clone();
         let mut reported_at = started;
@@ -195,7 +193,7 @@ impl Follower {
         self.last_warning = None;
         self.failed_scans = 0;
         self.writer.tree = tree;
-        self.writer.set_status(connected_status(&active.session), None);
+        self.writer.set_status(connected_status(&active.reader.session), None);
         let duration = started.elapsed();
         self.writer.mirror.record_scan(duration);
         info!(cluster = self.cluster.name, znodes, took_ms = duration.as_millis(), "scanned the tree");
@@ -204,7 +202,8 @@ impl Follower {
 
     /// Reads changed znodes again and publishes them, until something fails. Returns the error.
     async fn follow_changes(&mut self, active: &ActiveSession, mut denied: BTreeSet<ZnodePath>) -> Error {
-        let ActiveSession { session, reader, dirty, .. } = active;
+        let reader = &*active.reader;
+        let Reader { session, dirty, .. } = reader;
         let mut health = active.health.clone();
         // There is at most one read at a time.
         let mut reading: Option<BoxFuture<'_, Result<Answer, Error>>> = None;
@@ -341,7 +340,7 @@ impl Follower {
     /// Prepares a new session. The client would resume the old one and set its watches again, but if the answer to that is lost with
     /// the connection, no event arrives any more (seen with zookeeper-client 0.11.2).
     async fn recover(&mut self, active: ActiveSession, error: &Error) -> State {
-        let connection = active.session.connection_state();
+        let connection = active.reader.session.connection_state();
         self.warn("lost the connection to ZooKeeper", error);
         drop(active);
         if matches!(error, Error::Unsupported) {
@@ -392,6 +391,65 @@ impl Follower {
         };
         (status, format!("{sentence} Trying again in {:.1} s.", pause.as_secs_f64()))
     }
+}
+
+/// Drains the watch immediately, because the client queues events without a limit.
+fn spawn_watch_task(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) -> AbortOnDropHandle<()> {
+    AbortOnDropHandle::new(tokio::spawn(async move {
+        let dirty = &reader.dirty;
+        loop {
+            match watch.next().await {
+                WatchEvent::Znode { kind, path, zxid, previous_zxid } => {
+                    mirror.journal().record_change(kind, path.clone(), zxid, previous_zxid);
+                    // The parent's stat changes with its children.
+                    if kind != EventKind::DataChanged
+                        && let Some(parent) = path.parent()
+                    {
+                        dirty.mark(parent);
+                    }
+                    dirty.mark(path);
+                }
+                // Events are lost while the connection is.
+                WatchEvent::Connection => dirty.set_incomplete(),
+                WatchEvent::Unreadable(path) => {
+                    tracing::warn!(path, "ignored an event with an invalid path");
+                }
+                WatchEvent::Ended => return dirty.set_incomplete(),
+            }
+        }
+    }))
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Health {
+    Healthy,
+    Unresponsive,
+    ChrootMissing,
+}
+
+/// Requests one stat each second, because a server that stops answering is not noticed otherwise.
+fn spawn_health_probe(session: Session, mirror: Mirror) -> (AbortOnDropHandle<()>, watch::Receiver<Health>) {
+    let (sender, receiver) = watch::channel(Health::Healthy);
+    let task = tokio::spawn(async move {
+        let mut seconds = interval(PROBE_INTERVAL);
+        seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let root = ZnodePath::root();
+        loop {
+            seconds.tick().await;
+            let health = match timeout(PROBE_TIMEOUT, session.stat(&root)).await {
+                Ok(Ok(Some(_))) => Health::Healthy,
+                Ok(Ok(None)) => Health::ChrootMissing,
+                Ok(Err(Error::NoAnswer)) | Err(_) => Health::Unresponsive,
+                // The watch task notices a lost connection.
+                Ok(Err(_)) => continue,
+            };
+            if health != Health::Unresponsive {
+                mirror.record_answer();
+            }
+            sender.send_if_modified(|last| std::mem::replace(last, health) != health);
+        }
+    });
+    (AbortOnDropHandle::new(task), receiver)
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -1,13 +1,13 @@
-//! Reads znodes in batches, no faster than the cluster's limits allow. [`scan`] reads the whole tree.
+//! Reads changed znodes in batches, no faster than the cluster's limits allow. [`scan`] reads the whole tree.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
 use futures::FutureExt;
 use futures::stream::{FuturesOrdered, StreamExt};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore, watch};
 use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot};
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
 
@@ -27,6 +27,7 @@ const STAT_BYTES: usize = 88;
 #[derive(Debug)]
 pub struct Reader {
     pub(super) session: Session,
+    pub(super) dirty: DirtyPaths,
     in_flight: Semaphore,
     throttle: Mutex<Throttle>,
     sizer: Mutex<BatchSizer>,
@@ -44,6 +45,7 @@ impl Reader {
     pub(super) fn new(session: Session, limits: Limits) -> Self {
         Self {
             session,
+            dirty: DirtyPaths::default(),
             in_flight: Semaphore::new(MAX_REQUESTS_IN_FLIGHT),
             throttle: Mutex::new(Throttle::new(limits)),
             sizer: Mutex::default(),
@@ -148,6 +150,69 @@ impl Reader {
             }
             ReadResult::Failed(error) => Err(error),
         }
+    }
+}
+
+/// The paths that have changed since they were last read.
+#[derive(Debug, Default)]
+pub(super) struct DirtyPaths {
+    paths: Mutex<BTreeSet<ZnodePath>>,
+    changed: Notify,
+    /// Whether changes were missed, so that the tree must be scanned again.
+    incomplete: watch::Sender<bool>,
+}
+
+impl DirtyPaths {
+    /// With more paths than this, a scan is faster.
+    const MAX_PATHS: usize = 500_000;
+
+    pub(super) fn mark(&self, path: ZnodePath) {
+        let mut paths = self.paths.lock();
+        if paths.len() >= Self::MAX_PATHS {
+            paths.clear();
+            self.set_incomplete();
+        }
+        if !*self.incomplete.borrow() {
+            paths.insert(path);
+            self.changed.notify_one();
+        }
+    }
+
+    /// Removes up to `limit` paths, parents before their children.
+    pub(super) fn take(&self, limit: usize) -> Vec<ZnodePath> {
+        let mut paths = self.paths.lock();
+        if paths.len() <= limit {
+            return std::mem::take(&mut *paths).into_iter().collect();
+        }
+        std::iter::from_fn(|| paths.pop_first()).take(limit).collect()
+    }
+
+    /// Forgets all changes before a scan, which reads the whole tree.
+    pub(super) fn reset(&self) {
+        let mut paths = self.paths.lock();
+        paths.clear();
+        self.incomplete.send_replace(false);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.paths.lock().is_empty()
+    }
+
+    /// Waits for a changed path.
+    pub(super) async fn changed(&self) {
+        while self.is_empty() {
+            self.changed.notified().await;
+        }
+    }
+
+    pub(super) fn set_incomplete(&self) {
+        self.incomplete.send_replace(true);
+    }
+
+    /// Waits until changes were missed.
+    pub(super) async fn incomplete(&self) {
+        // It cannot fail: the sender is part of `self`.
+        self.incomplete.subscribe().wait_for(|incomplete| *incomplete).await.ok();
     }
 }
 
@@ -364,6 +429,31 @@ mod tests {
 
     fn paths(count: usize) -> VecDeque<ZnodePath> {
         (0..count).map(|n| ZnodePath::parse(&format!("/{n}")).unwrap()).collect()
+    }
+
+    #[test]
+    fn paths_are_unique_and_parents_come_first() {
+        let dirty = DirtyPaths::default();
+        for path in ["/a/b", "/a", "/a/b", "/c"] {
+            dirty.mark(ZnodePath::parse(path).unwrap());
+        }
+        let taken: Vec<String> = dirty.take(2).iter().map(ToString::to_string).collect();
+        assert_eq!(taken, ["/a", "/a/b"]);
+        assert_eq!(dirty.take(10).len(), 1);
+        assert!(dirty.is_empty());
+    }
+
+    #[tokio::test]
+    async fn too_many_paths_need_a_scan() {
+        let dirty = DirtyPaths::default();
+        for n in 0..=DirtyPaths::MAX_PATHS {
+            dirty.mark(ZnodePath::parse(&format!("/{n}")).unwrap());
+        }
+        dirty.incomplete().await;
+        assert!(dirty.is_empty());
+        dirty.reset();
+        dirty.mark(ZnodePath::root());
+        assert_eq!(dirty.take(10).len(), 1);
     }
 
     #[test]

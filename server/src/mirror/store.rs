@@ -12,7 +12,6 @@ use zooscope_protocol::{
     AclEntry, ClusterInfo, ClusterStatus, EventKind, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
 };
 
-use super::watch::DirtyPaths;
 use super::{Journal, Reader, ValueHistory};
 use crate::clock;
 use crate::config::{Cluster, Limits};
@@ -34,8 +33,6 @@ struct Shared {
     journal: Journal,
     values: ValueHistory,
     reader: Mutex<Option<Arc<Reader>>>,
-    /// What the follower reads next.
-    dirty: Mutex<Arc<DirtyPaths>>,
     /// When ZooKeeper last answered, 0 before the first answer.
     last_answer: AtomicI64,
     /// How long the last scan took, -1 before the first.
@@ -100,7 +97,6 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
         journal: Journal::new(limits.journal_events),
         values: ValueHistory::new(limits.history_mib * 1024 * 1024),
         reader: Mutex::default(),
-        dirty: Mutex::default(),
         last_answer: AtomicI64::new(0),
         scan_ms: AtomicI64::new(-1),
     };
@@ -185,11 +181,10 @@ impl Mirror {
 
     /// Lets the follower read znodes again whose ACLs have changed, because that fires no watch.
     pub async fn read_again(&self, paths: Vec<ZnodePath>) {
-        if let Some(session) = self.session() {
-            session.sync().await.ok();
-        }
-        let dirty = self.shared.dirty.lock().clone();
-        paths.into_iter().for_each(|path| dirty.mark(path));
+        // The next session scans the whole tree anyway.
+        let Some(reader) = self.reader() else { return };
+        reader.session.sync().await.ok();
+        paths.into_iter().for_each(|path| reader.dirty.mark(path));
     }
 
     /// Whether the revision has this znode, and not another one that was created at the same path.
@@ -257,16 +252,10 @@ impl Writer {
         self.publish();
     }
 
-    pub(super) fn set_reader(
-        &mut self,
-        reader: &Arc<Reader>,
-        dirty: &Arc<DirtyPaths>,
-        server_version: Option<String>,
-    ) {
+    pub(super) fn set_reader(&mut self, reader: &Arc<Reader>, server_version: Option<String>) {
         self.info.session = Some(reader.session.id());
         self.info.server_version = server_version;
         *self.mirror.shared.reader.lock() = Some(reader.clone());
-        *self.mirror.shared.dirty.lock() = dirty.clone();
     }
 
     pub(super) fn clear_session(&mut self) {
