@@ -6,15 +6,13 @@ mod connection;
 mod socket;
 mod subscriptions;
 mod update_interval;
-mod view_cache;
 
 use axum::extract::Request;
 use axum::response::Response;
 use tokio::time::Instant;
 use zooscope_protocol::AuthMode;
 
-pub use subscriptions::{PastView, Subscriptions, Update, ViewSource};
-pub use view_cache::{SharedView, ViewCache, ViewDelta};
+pub use subscriptions::ViewCache;
 
 use self::socket::Upgrade;
 use crate::app::App;

@@ -14,9 +14,8 @@ use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::{Content, Refusal, RefusalCode, RevisionId, ServerFrame, View};
 
 use super::socket::Socket;
-use super::subscriptions::{PastView, Subscriptions, Update, ViewSource};
+use super::subscriptions::{PastView, SharedView, Subscriptions, Update, ViewSource};
 use super::update_interval::UpdateInterval;
-use super::view_cache::SharedView;
 use crate::app::{App, MirroredCluster};
 use crate::auth::Principal;
 use crate::mirror::{ChangeReceiver, MirrorStats};

@@ -1,38 +1,43 @@
-//! The subscriptions of one browser and what it was last sent.
+//! Finds the updates for the subscriptions of a browser. Each view is computed, compared and encoded once for all browsers.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, OnceLock, Weak};
 
+use parking_lot::Mutex;
+use serde::Serialize;
+use tokio::time::{Duration, Instant};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::{
-    ChildRange, ClientFrame, Refusal, RefusalCode, RevisionId, ServerFrame, SubscriptionId, Timestamp, View,
+    ChildRange, ClientFrame, Content, Delta, Refusal, RefusalCode, RevisionId, ServerFrame, SubscriptionId,
+    Timestamp, View,
 };
 
-use super::view_cache::{SharedView, ViewDelta};
+use crate::auth::Visibility;
+use crate::auth::visibility::VisibleRevision;
 
-pub trait ViewSource {
+pub(super) trait ViewSource {
     /// Returns the newest content of a view, or `None` if there is no such cluster.
     fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)>;
 }
 
 /// A message that brings a subscription up to date.
 #[derive(Debug)]
-pub enum Update {
+pub(super) enum Update {
     Snapshot { id: SubscriptionId, revision: RevisionId, view: Arc<SharedView> },
-    Delta { id: SubscriptionId, from: RevisionId, to: RevisionId, delta: ViewDelta },
+    Delta { id: SubscriptionId, from: RevisionId, to: RevisionId, delta: Arc<Encoded<Delta>> },
 }
 
 /// A view of the past. It never changes, so it is sent once.
 #[derive(Debug, PartialEq, Eq)]
-pub struct PastView {
-    pub id: SubscriptionId,
-    pub cluster: String,
-    pub view: View,
-    pub at: Timestamp,
+pub(super) struct PastView {
+    pub(super) id: SubscriptionId,
+    pub(super) cluster: String,
+    pub(super) view: View,
+    pub(super) at: Timestamp,
 }
 
 #[derive(Debug)]
-pub struct Subscriptions {
+pub(super) struct Subscriptions {
     limit: usize,
     subscriptions: BTreeMap<SubscriptionId, Subscription>,
 }
@@ -49,12 +54,16 @@ struct Subscription {
 }
 
 impl Subscriptions {
-    pub fn new(limit: usize) -> Self {
+    pub(super) fn new(limit: usize) -> Self {
         Self { limit, subscriptions: BTreeMap::new() }
     }
 
     /// Errors: the answer that refuses the frame.
-    pub fn handle(&mut self, frame: ClientFrame, source: &impl ViewSource) -> Result<(), Box<ServerFrame>> {
+    pub(super) fn handle(
+        &mut self,
+        frame: ClientFrame,
+        source: &impl ViewSource,
+    ) -> Result<(), Box<ServerFrame>> {
         match frame {
             ClientFrame::Subscribe { id, cluster, view, at } => {
                 validate(&view, at).map_err(|refusal| refused(id, refusal))?;
@@ -79,13 +88,13 @@ impl Subscriptions {
     }
 
     /// The clusters and their views of the present.
-    pub fn views(&self) -> impl Iterator<Item = (&str, &View)> {
+    pub(super) fn views(&self) -> impl Iterator<Item = (&str, &View)> {
         let present = self.subscriptions.values().filter(|subscription| subscription.at.is_none());
         present.map(|subscription| (subscription.cluster.as_str(), &subscription.view))
     }
 
     /// The views of the past since the last call.
-    pub fn take_past_views(&mut self) -> Vec<PastView> {
+    pub(super) fn take_past_views(&mut self) -> Vec<PastView> {
         let due = self.subscriptions.iter_mut().filter(|(_, subscription)| subscription.is_due);
         let past = due.filter_map(|(id, subscription)| {
             subscription.is_due = false;
@@ -96,18 +105,18 @@ impl Subscriptions {
     }
 
     /// Sends all views of the past again, because the user may see more or less of them.
-    pub fn repeat_past_views(&mut self) {
+    pub(super) fn repeat_past_views(&mut self) {
         self.subscriptions
             .values_mut()
             .for_each(|subscription| subscription.is_due = subscription.at.is_some());
     }
 
-    pub fn shows_journal(&self) -> bool {
+    pub(super) fn shows_journal(&self) -> bool {
         self.views().any(|(_, view)| matches!(view, View::Journal { .. }))
     }
 
     /// Returns an update for each subscription whose view has changed since the last call.
-    pub fn updates(&mut self, source: &impl ViewSource) -> Vec<Update> {
+    pub(super) fn updates(&mut self, source: &impl ViewSource) -> Vec<Update> {
         let updates =
             self.subscriptions.iter_mut().filter_map(|(id, subscription)| subscription.update(*id, source));
         updates.collect()
@@ -135,11 +144,119 @@ impl Update {
     pub(super) fn encode(&self, codec: Codec) -> Result<Message, EncodeError> {
         match self {
             Self::Snapshot { id, revision, view } => {
-                view.encode(codec).map(|content| codec.snapshot(*id, *revision, content))
+                view.content.get(codec).map(|content| codec.snapshot(*id, *revision, content))
             }
             Self::Delta { id, from, to, delta } => {
-                delta.encode(codec, |delta| codec.delta(*id, *from, *to, delta))
+                delta.get(codec).map(|delta| codec.delta(*id, *from, *to, delta))
             }
+        }
+    }
+}
+
+/// The newest content of the views that are shown. Users with the same visibility share them.
+#[derive(Debug, Default)]
+pub struct ViewCache {
+    views: Mutex<HashMap<ViewKey, CachedView>>,
+}
+
+/// The name of the cluster, who sees the view, and the view.
+type ViewKey = (String, Arc<Visibility>, View);
+
+#[derive(Debug)]
+struct CachedView {
+    revision: RevisionId,
+    created_at: Instant,
+    view: Arc<SharedView>,
+}
+
+impl ViewCache {
+    /// If there are more, all are dropped and computed again.
+    const MAX_VIEWS: usize = 1_024;
+
+    /// Returns the view at this revision, or at an earlier one if it was computed within `max_age`.
+    pub(super) fn get(
+        &self,
+        cluster: &str,
+        view: &View,
+        revision: &VisibleRevision,
+        max_age: Duration,
+    ) -> (RevisionId, Arc<SharedView>) {
+        let key = (cluster.to_owned(), revision.visibility().clone(), view.clone());
+        let id = revision.id();
+        let now = Instant::now();
+        if let Some(cached) = self.views.lock().get(&key)
+            && (cached.revision == id || now.duration_since(cached.created_at) < max_age)
+        {
+            return (cached.revision, cached.view.clone());
+        }
+        let content = revision.view(view);
+        let mut views = self.views.lock();
+        if views.len() >= Self::MAX_VIEWS {
+            views.clear();
+        }
+        let previous = match views.get_mut(&key) {
+            // Another connection has cached a newer revision in the meantime.
+            Some(cached) if cached.revision > id => {
+                return (id, SharedView::new(content, None));
+            }
+            // Keep the same allocation, because `delta_since` compares pointers first.
+            Some(cached) if cached.view.content.value == content => {
+                (cached.revision, cached.created_at) = (id, now);
+                return (id, cached.view.clone());
+            }
+            cached => cached.map(|cached| &cached.view),
+        };
+        let view = SharedView::new(content, previous);
+        views.insert(key, CachedView { revision: id, created_at: now, view: view.clone() });
+        (id, view)
+    }
+}
+
+/// The content of a view. Its delta and its encodings are computed when the first browser needs them.
+#[derive(Debug)]
+pub(super) struct SharedView {
+    content: Encoded<Content>,
+    /// The content before this one, which most browsers have.
+    previous: Weak<Self>,
+    /// The difference to `previous`.
+    delta: OnceLock<Option<Arc<Encoded<Delta>>>>,
+}
+
+impl SharedView {
+    pub(super) fn new(content: Content, previous: Option<&Arc<Self>>) -> Arc<Self> {
+        let previous = previous.map(Arc::downgrade).unwrap_or_default();
+        Arc::new(Self { content: Encoded::new(content), previous, delta: OnceLock::new() })
+    }
+
+    /// Returns `None` if nothing has changed.
+    fn delta_since(self: &Arc<Self>, sent: &Arc<Self>) -> Option<Arc<Encoded<Delta>>> {
+        if Arc::ptr_eq(self, sent) {
+            return None;
+        }
+        let delta =
+            || Delta::between(&sent.content.value, &self.content.value).map(Encoded::new).map(Arc::new);
+        let is_previous = std::ptr::eq(self.previous.as_ptr(), Arc::as_ptr(sent));
+        if is_previous { self.delta.get_or_init(delta).clone() } else { delta() }
+    }
+}
+
+/// A value that is encoded once for each codec.
+#[derive(Debug)]
+pub(super) struct Encoded<T> {
+    value: T,
+    messages: [OnceLock<Message>; Codec::ALL.len()],
+}
+
+impl<T: Serialize> Encoded<T> {
+    fn new(value: T) -> Self {
+        Self { value, messages: Default::default() }
+    }
+
+    fn get(&self, codec: Codec) -> Result<&Message, EncodeError> {
+        let cached = &self.messages[codec as usize];
+        match cached.get() {
+            Some(message) => Ok(message),
+            None => codec.encode(&self.value).map(|message| cached.get_or_init(|| message)),
         }
     }
 }
@@ -182,8 +299,8 @@ fn refused(id: SubscriptionId, refusal: Refusal) -> Box<ServerFrame> {
 mod tests {
     use std::cell::RefCell;
 
+    use zooscope_protocol::Replica;
     use zooscope_protocol::view::ChildList;
-    use zooscope_protocol::{Content, Replica};
 
     use super::*;
 
@@ -232,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn browsers_at_the_same_revision_share_a_delta() {
+    fn browser_that_is_behind_gets_its_own_delta() {
         let source = CountingSource::new();
         let mut browsers: Vec<_> = (0..3).map(|_| (Subscriptions::new(4), Replica::default())).collect();
         for (subscriptions, replica) in &mut browsers {
@@ -249,7 +366,7 @@ mod tests {
             .map(|(subscriptions, replica)| {
                 let updates = subscriptions.updates(&source);
                 let [Update::Delta { delta, .. }] = updates.as_slice() else { panic!("{updates:?}") };
-                let delta = delta.delta.clone();
+                let delta = delta.clone();
                 deliver(updates, replica);
                 delta
             })
@@ -259,8 +376,15 @@ mod tests {
         }
         let (subscriptions, _) = &mut browsers[0];
         assert!(subscriptions.updates(&source).is_empty());
-        assert_eq!(*deltas[0], *deltas[1]);
+        assert_eq!(deltas[0].value, deltas[1].value);
         assert!(!Arc::ptr_eq(&deltas[1], &deltas[2]), "a browser that was behind gets its own delta");
+    }
+
+    #[test]
+    fn browsers_at_the_same_revision_share_a_delta() {
+        let first = SharedView::new(CountingSource::content(1), None);
+        let second = SharedView::new(CountingSource::content(2), Some(&first));
+        assert!(Arc::ptr_eq(&second.delta_since(&first).unwrap(), &second.delta_since(&first).unwrap()));
     }
 
     #[test]
