@@ -124,7 +124,9 @@ impl StreamClient {
         }
         let received = self.replica.receive(frame);
         match &received {
-            Received::Heartbeat { pong, .. } => self.send(&pong.clone()).await,
+            Received::Other(ServerFrame::Heartbeat { at, .. }) => {
+                self.send(&ClientFrame::Pong { at: *at }).await
+            }
             Received::Resubscribe(frame) => self.send(&frame.clone()).await,
             _ => {}
         }

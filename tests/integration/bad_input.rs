@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::replica::Received;
-use zooscope_protocol::{ClientFrame, Node, RefusalCode, View, ZnodePath};
+use zooscope_protocol::{ClientFrame, Node, RefusalCode, ServerFrame, View, ZnodePath};
 
 static FIXTURE: SharedFixture = SharedFixture::new();
 
@@ -190,7 +190,7 @@ async fn invalid_frame_keeps_stream_open() {
 
 async fn expect_refusal(stream: &mut StreamClient, expected: RefusalCode) {
     loop {
-        if let Received::Refused { code, .. } = stream.next().await {
+        if let Received::Other(ServerFrame::Refused { code, .. }) = stream.next().await {
             assert_eq!(code, expected);
             return;
         }

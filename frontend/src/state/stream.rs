@@ -161,25 +161,25 @@ impl Stream {
                 }
                 self.send(&frame);
             }
-            Received::Hello { version, at, clusters, read_only } => {
+            Received::Other(ServerFrame::Hello { version, at, clusters, read_only }) => {
                 self.clock.synchronize(at);
                 let server = Some(ServerInfo { version, clusters, read_only });
                 self.server.maybe_update(|current| std::mem::replace(current, server.clone()) != server);
             }
-            Received::Heartbeat { pong, at, clusters, notice } => {
-                self.send(&pong);
+            Received::Other(ServerFrame::Heartbeat { at, clusters, notice }) => {
+                self.send(&ClientFrame::Pong { at });
                 self.clock.synchronize(at);
                 self.heartbeats.set((clusters, browser_time_ms()));
                 self.permissions_version.maybe_update(|current| std::mem::replace(current, notice) != notice);
             }
-            Received::Refused { id: Some(id), detail, .. } => {
+            Received::Other(ServerFrame::Refused { id: Some(id), detail, .. }) => {
                 let signals = self.inner.with_value(|inner| inner.subscriptions.borrow().get(&id).cloned());
                 if let Some(signals) = signals {
                     signals.refusal.set(Some(detail));
                 }
             }
             // The socket closes next, which is handled there.
-            Received::Refused { id: None, .. } | Received::Bye(_) | Received::Ignored => {}
+            Received::Other(_) | Received::Ignored => {}
         }
     }
 

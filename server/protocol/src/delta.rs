@@ -155,12 +155,9 @@ impl Content {
                 list.total = total;
                 rows.apply(&mut list.rows, |a, b| a.order(b, sort));
             }
-            (
-                Self::Lock(detail),
-                Delta::Lock { lock, holders, waiters, because, remedies: ladders, cures },
-            ) => {
+            (Self::Lock(detail), Delta::Lock { lock, holders, waiters, because, remedies, cures }) => {
                 (detail.lock, detail.because, detail.cures) = (Some(lock), because, cures);
-                ladders.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
+                remedies.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
                 holders.apply(&mut detail.holders, Member::order);
                 waiters.apply(&mut detail.waiters, Member::order);
             }

@@ -4,8 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::frame::ClusterHeartbeat;
-use crate::{ClientFrame, Content, RefusalCode, RevisionId, ServerFrame, SubscriptionId, Timestamp, View};
+use crate::{ClientFrame, Content, RevisionId, ServerFrame, SubscriptionId, Timestamp, View};
 
 /// The subscriptions of a client, with their contents.
 #[derive(Debug, Default)]
@@ -25,43 +24,12 @@ struct Subscription {
 /// What a frame means for the client.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Received {
-    /// The first frame of a connection.
-    Hello {
-        /// The version of the server.
-        version: String,
-        /// The time of the server.
-        at: Timestamp,
-        /// The names of the clusters.
-        clusters: Vec<String>,
-        /// Whether the server executes no actions.
-        read_only: bool,
-    },
     /// The content of a subscription has changed.
     Changed(SubscriptionId),
     /// A frame was missed. Send this one to subscribe again.
     Resubscribe(ClientFrame),
-    /// The server refused a frame.
-    Refused {
-        /// The subscription that the frame was about.
-        id: Option<SubscriptionId>,
-        /// The reason, for programs.
-        code: RefusalCode,
-        /// The reason, for people.
-        detail: String,
-    },
-    /// The connection is alive.
-    Heartbeat {
-        /// The answer to send.
-        pong: ClientFrame,
-        /// The time of the server.
-        at: Timestamp,
-        /// The state of each cluster, in the order of Hello.
-        clusters: Vec<ClusterHeartbeat>,
-        /// Changes whenever the user's permissions or the requests for approval may have changed.
-        notice: u64,
-    },
-    /// The server closes the connection, for this reason.
-    Bye(String),
+    /// The frame has no content: a greeting, a heartbeat, a refusal or a goodbye.
+    Other(ServerFrame),
     /// The frame was about a subscription that has ended.
     Ignored,
 }
@@ -116,9 +84,6 @@ impl Replica {
     /// Processes a frame.
     pub fn receive(&mut self, frame: ServerFrame) -> Received {
         match frame {
-            ServerFrame::Hello { version, at, clusters, read_only } => {
-                Received::Hello { version, at, clusters, read_only }
-            }
             ServerFrame::Snapshot { id, revision, content } => match self.subscriptions.get_mut(&id) {
                 Some(subscription) => {
                     subscription.current = Some((revision, content));
@@ -130,11 +95,7 @@ impl Replica {
                 Some(subscription) => subscription.apply(id, from, to, delta),
                 None => Received::Ignored,
             },
-            ServerFrame::Refused { id, code, detail } => Received::Refused { id, code, detail },
-            ServerFrame::Heartbeat { at, clusters, notice } => {
-                Received::Heartbeat { pong: ClientFrame::Pong { at }, at, clusters, notice }
-            }
-            ServerFrame::Bye { reason } => Received::Bye(reason),
+            other => Received::Other(other),
         }
     }
 }
