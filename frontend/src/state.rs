@@ -3,7 +3,6 @@
 mod bulk;
 mod clock;
 mod cluster;
-mod connection;
 mod history;
 mod permissions;
 mod reviews;
@@ -16,7 +15,6 @@ mod user;
 pub(crate) use self::bulk::*;
 pub(crate) use self::clock::*;
 pub(crate) use self::cluster::*;
-pub(crate) use self::connection::*;
 pub(crate) use self::history::*;
 pub(crate) use self::permissions::*;
 pub(crate) use self::reviews::*;

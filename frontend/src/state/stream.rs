@@ -1,13 +1,17 @@
-//! Connects the stream to the signals of the page.
+//! Connects the WebSocket to the signals of the page, and reconnects after its loss.
 //!
 //! Frames are applied to the replica immediately. Signals only say that a subscription has changed, at most once per
 //! animation frame, and components then read the replica. Deltas never pass through a signal, which would drop all
 //! but the last.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::closure::Closure;
+use web_sys::{Event, MessageEvent, WebSocket};
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::replica::Received;
 use zooscope_protocol::view::{
@@ -19,8 +23,21 @@ use zooscope_protocol::{
     View,
 };
 
+use crate::connection_status::reconnect_delay_ms;
 use crate::router::{encode, site_url};
-use crate::state::{Clock, ClusterState, Connection, ConnectionEvent, ConnectionState, browser_time_ms};
+use crate::state::{Clock, ClusterState, browser_time_ms};
+
+const SUBPROTOCOL: &str = "zooscope.v1";
+/// The server sends a heartbeat every second. After this silence the connection is considered dead.
+const SILENCE_TIMEOUT_MS: f64 = 6_000.0;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConnectionState {
+    Connecting,
+    Open,
+    Lost,
+    Offline,
+}
 
 #[derive(Clone, Copy)]
 pub(crate) struct Stream {
@@ -46,7 +63,13 @@ pub(crate) struct ServerInfo {
 #[derive(Default)]
 struct StreamInner {
     replica: RefCell<Replica>,
-    connection: RefCell<Option<Connection>>,
+    url: OnceCell<String>,
+    socket: RefCell<Option<WebSocket>>,
+    /// Receives the events of the current socket.
+    listener: OnceCell<Closure<dyn Fn(Event)>>,
+    failed_attempts: Cell<usize>,
+    last_event_at: Cell<f64>,
+    retry: Cell<Option<TimeoutHandle>>,
     subscriptions: RefCell<HashMap<SubscriptionId, SubscriptionSignals>>,
     changed: RefCell<HashSet<SubscriptionId>>,
     frame_requested: Cell<bool>,
@@ -73,16 +96,15 @@ impl Stream {
 
     /// One connection serves all clusters. `cluster` only completes the URL.
     pub(crate) fn connect(self, cluster: &str) {
-        if self.inner.with_value(|inner| inner.connection.borrow().is_some()) {
-            return;
-        }
         let location = window().location();
         let scheme = if location.protocol().is_ok_and(|scheme| scheme == "https:") { "wss" } else { "ws" };
         let host = location.host().unwrap_or_default();
         let url =
             format!("{scheme}://{host}{}/{}/stream", site_url("/api/v1/clusters"), encode(cluster, false));
-        let connection = Connection::open(url, self.connection, move |event| self.handle(event));
-        self.inner.with_value(|inner| *inner.connection.borrow_mut() = Some(connection));
+        if self.inner.with_value(|inner| inner.url.set(url).is_ok()) {
+            self.open_socket();
+            self.watch_network();
+        }
     }
 
     /// `at` is a moment in the past.
@@ -139,19 +161,88 @@ impl Stream {
         self.heartbeat(cluster).map(|heartbeat| heartbeat.revision).unwrap_or_default()
     }
 
-    fn handle(self, event: ConnectionEvent) {
-        match event {
-            ConnectionEvent::Opened => self.inner.with_value(|inner| {
-                for frame in inner.replica.borrow().subscribe_frames() {
-                    inner.send(&frame);
-                }
-            }),
-            ConnectionEvent::Frame(frame) => self.receive(frame),
-            ConnectionEvent::Lost => self.connection_losses.update(|count| *count = count.wrapping_add(1)),
+    fn open_socket(self) {
+        let socket = self.inner.with_value(|inner| {
+            inner.close_socket();
+            inner.last_event_at.set(js_sys::Date::now());
+            let socket = WebSocket::new_with_str(inner.url.get()?, SUBPROTOCOL).ok()?;
+            socket.set_binary_type(web_sys::BinaryType::Arraybuffer);
+            let listener = inner.listener.get_or_init(|| Closure::new(move |event| self.handle(&event)));
+            set_listener(&socket, Some(listener.as_ref().unchecked_ref()));
+            Some(socket)
+        });
+        match socket {
+            Some(socket) => self.inner.with_value(|inner| *inner.socket.borrow_mut() = Some(socket)),
+            None => self.handle_loss(),
         }
     }
 
+    fn handle(self, event: &Event) {
+        self.inner.with_value(|inner| inner.last_event_at.set(js_sys::Date::now()));
+        match event.type_().as_str() {
+            "open" => self.inner.with_value(|inner| {
+                inner.replica.borrow().subscribe_frames().iter().for_each(|frame| inner.send(frame));
+            }),
+            "message" => {
+                let bytes = js_sys::Uint8Array::new(&event.unchecked_ref::<MessageEvent>().data()).to_vec();
+                match postcard::from_bytes(&bytes) {
+                    Ok(frame) => self.receive(frame),
+                    // The server has another version. Reloading the page helps.
+                    Err(_) => self.handle_loss(),
+                }
+            }
+            _ => self.handle_loss(),
+        }
+    }
+
+    fn handle_loss(self) {
+        let attempt = self.inner.with_value(|inner| {
+            inner.close_socket();
+            inner.failed_attempts.replace(inner.failed_attempts.get().saturating_add(1))
+        });
+        self.set_state(if window().navigator().on_line() {
+            ConnectionState::Lost
+        } else {
+            ConnectionState::Offline
+        });
+        self.connection_losses.update(|count| *count = count.wrapping_add(1));
+        self.retry_after(reconnect_delay_ms(attempt, js_sys::Math::random()));
+    }
+
+    fn set_state(self, state: ConnectionState) {
+        self.connection.maybe_update(|current| std::mem::replace(current, state) != state);
+    }
+
+    fn retry_after(self, millis: u32) {
+        let timer = set_timeout_with_handle(move || self.open_socket(), Duration::from_millis(millis.into()));
+        if let Some(previous) = self.inner.with_value(|inner| inner.retry.replace(timer.ok())) {
+            previous.clear();
+        }
+    }
+
+    /// Reconnects when the network or the page comes back, and detects silence.
+    fn watch_network(self) {
+        let ready_state =
+            move || self.inner.with_value(|inner| inner.socket.borrow().as_ref().map(WebSocket::ready_state));
+        let _ = window_event_listener(leptos::ev::online, move |_| self.retry_after(0));
+        let _ = window_event_listener(leptos::ev::offline, move |_| self.handle_loss());
+        let _ = window_event_listener(leptos::ev::visibilitychange, move |_| {
+            if !document().hidden() && ready_state().is_none_or(|state| state > WebSocket::OPEN) {
+                self.retry_after(0);
+            }
+        });
+        let detect_silence = move || {
+            let silence = js_sys::Date::now() - self.inner.with_value(|inner| inner.last_event_at.get());
+            // Browsers throttle timers of hidden pages.
+            if silence > SILENCE_TIMEOUT_MS && !document().hidden() && ready_state().is_some() {
+                self.handle_loss();
+            }
+        };
+        set_interval(detect_silence, Duration::from_secs(1));
+    }
+
     fn receive(self, frame: ServerFrame) {
+        self.set_state(ConnectionState::Open);
         let received = self.inner.with_value(|inner| inner.replica.borrow_mut().receive(frame));
         match received {
             Received::Changed(id) => self.mark_changed(id),
@@ -167,6 +258,8 @@ impl Stream {
                 self.server.maybe_update(|current| std::mem::replace(current, server.clone()) != server);
             }
             Received::Other(ServerFrame::Heartbeat { at, clusters, notice }) => {
+                // Only a heartbeat proves that the connection works.
+                self.inner.with_value(|inner| inner.failed_attempts.set(0));
                 self.send(&ClientFrame::Pong { at });
                 self.clock.synchronize(at);
                 self.heartbeats.set((clusters, browser_time_ms()));
@@ -213,11 +306,30 @@ impl Stream {
 }
 
 impl StreamInner {
+    /// Frames are dropped while disconnected. Subscriptions are sent again after connecting.
     fn send(&self, frame: &ClientFrame) {
-        if let Some(connection) = self.connection.borrow().as_ref() {
-            connection.send(frame);
+        if let Some(socket) = &*self.socket.borrow()
+            && socket.ready_state() == WebSocket::OPEN
+            && let Ok(bytes) = postcard::to_stdvec(frame)
+        {
+            // If sending fails, the socket closes and is replaced.
+            let _ = socket.send_with_u8_array(&bytes);
         }
     }
+
+    fn close_socket(&self) {
+        if let Some(socket) = self.socket.take() {
+            // Its `close` event must not end the next socket.
+            set_listener(&socket, None);
+            let _ = socket.close();
+        }
+    }
+}
+
+fn set_listener(socket: &WebSocket, listener: Option<&js_sys::Function>) {
+    socket.set_onopen(listener);
+    socket.set_onmessage(listener);
+    socket.set_onclose(listener);
 }
 
 /// The content of one kind of view.
