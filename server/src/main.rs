@@ -8,6 +8,7 @@ use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
@@ -269,7 +270,18 @@ fn run_client(command: cli::Command) -> Result<(), Failure> {
 async fn serve(config: Config) -> Result<(), zooscope::Error> {
     // Without a handler, the process would end when a file reaches the size limit. With it, the write fails.
     let _file_size = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()));
+    tokio::spawn(purge_free_memory());
     zooscope::run(config, announce).await
+}
+
+/// mimalloc returns free memory to the system only while it frees a page, and an idle console frees none.
+async fn purge_free_memory() {
+    /// An allocation of this size gets a page of its own.
+    const PAGE_BYTES: usize = 1024 * 1024;
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        drop(std::hint::black_box(Vec::<u8>::with_capacity(PAGE_BYTES)));
+    }
 }
 
 fn announce(app: &App, address: SocketAddr) {
