@@ -52,6 +52,7 @@ test-dist: dist
 # Longer runs of the randomised tests. The crash tests need a debug build, because release builds contain no failpoints.
 soak:
 	.ci/install test
+	PROPTEST_CASES=2000 cargo test --locked --test it
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_KILLS=20 ZOOSCOPE_RACES=1000 ZOOSCOPE_SUBTREE=100000 \
 		ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 ZOOSCOPE_API_EXAMPLES=100 \

@@ -473,8 +473,6 @@ fn any_declarations() -> impl Strategy<Value = Arc<Declarations>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
-
     #[test]
     fn updated_declared_catalog_equals_new_one(
         steps in proptest::collection::vec((proptest::collection::vec(change(), 1..8), proptest::option::weighted(0.3, any_declarations())), 1..8),

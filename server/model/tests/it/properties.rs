@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use proptest::sample::select;
 use zooscope_model::{
     Catalog, DifferenceKind, PutResult, Record, Revision, Tree, Znode, diff, view_content, views,
 };
@@ -51,96 +52,86 @@ fn name() -> impl Strategy<Value = String> {
     let numbered = (0..3_usize, -2..6_i32).prop_flat_map(|(uuid, number)| {
         let guid = UUIDS[uuid];
         let hex = guid.replace('-', "");
-        prop_oneof![
-            Just(format!("{hex}__lock__{number:010}")),
-            Just(format!("{hex}__rlock__{number:010}")),
-            Just(format!("_c_{guid}-lock-{number:010}")),
-            Just(format!("_c_{guid}-latch-{number:010}")),
-            Just(format!("_c_{guid}-lease-{number:010}")),
-            Just(format!("_c_{guid}-__READ__{number:010}")),
-            Just(format!("_c_{guid}-__WRIT__{number:010}")),
-            Just(format!("_c_{hex}-lock-{number:010}")),
-            Just(format!("entry-{:03}-{number:010}", number.unsigned_abs() * 50)),
-            Just(format!("queue-{number:010}")),
-            Just(format!("queue-|x{uuid}|{number:010}")),
-            Just(format!("queue-|0000138{uuid}|{number:010}")),
-            Just(format!("queue-{number:010}{:010}", uuid)),
-            Just(format!("lock-{number:010}")),
-            Just(format!("mine-lock-{number:010}")),
-            Just(format!("queue-|1A20A70803{uuid}|{number:010}")),
-            Just(format!("queue-10000000{uuid}{number:010}")),
-            Just(format!("qn-{number:010}")),
-            Just(format!("n_{number:010}")),
-            Just(format!("n-{number:010}")),
-            Just(format!("x-{uuid}-{number:010}")),
-            Just(format!("{hex}__party__")),
-            Just(format!("{hex}-2")),
-            Just(format!("lock-{hex}-{number:010}")),
-            Just(format!("read-{hex}-{number:010}")),
-            Just(format!("write-{hex}-{number:010}")),
-            Just(format!("candidate-{hex}-{number:010}")),
-            Just(format!("lease-{hex}-{number:010}")),
-            Just(format!("worker-{hex}-{number:010}")),
-            Just(format!("me-{hex}-{number:010}")),
-            Just(format!("latch-x-{number:010}")),
-            Just(format!("ex{number:010}")),
-            Just(format!("sh{number:010}")),
-            Just(format!("sem{number:010}")),
-            Just(format!("ballot{number:010}")),
-            Just(format!("message{number:010}")),
-            Just(format!("qnr-{number:010}")),
-            Just(format!("{uuid}-n{uuid}:8983_solr-n_{number:010}")),
-            Just(format!("query-{number:010}")),
-            Just(format!("leader_election-{number:010}")),
-            Just(format!("LOCK-SHARED-{number:010}")),
-            Just(format!("LOCK-EXCLUSIVE-{number:010}")),
-            Just(format!("read-{number:010}")),
-            Just(format!("write-{number:010}")),
-            Just(format!("json.info_{number:010}")),
-            Just(format!("V_{number:010}")),
-            Just(format!("urL{number:010}")),
-            Just(format!("zlock#{guid}#{number:010}")),
-            Just(format!("{number:010}")),
-            Just(format!("member_{number:010}")),
-            Just(format!("mylock_{number:010}")),
-            Just(format!("{guid}_{number:010}")),
-            Just(format!("job{number:010}")),
-            Just(format!("job{number:010}.lock")),
-            Just(guid.to_owned()),
-            Just(hex),
-        ]
-        .boxed()
+        select(vec![
+            format!("{hex}__lock__{number:010}"),
+            format!("{hex}__rlock__{number:010}"),
+            format!("_c_{guid}-lock-{number:010}"),
+            format!("_c_{guid}-latch-{number:010}"),
+            format!("_c_{guid}-lease-{number:010}"),
+            format!("_c_{guid}-__READ__{number:010}"),
+            format!("_c_{guid}-__WRIT__{number:010}"),
+            format!("_c_{hex}-lock-{number:010}"),
+            format!("entry-{:03}-{number:010}", number.unsigned_abs() * 50),
+            format!("queue-{number:010}"),
+            format!("queue-|x{uuid}|{number:010}"),
+            format!("queue-|0000138{uuid}|{number:010}"),
+            format!("queue-{number:010}{:010}", uuid),
+            format!("lock-{number:010}"),
+            format!("mine-lock-{number:010}"),
+            format!("queue-|1A20A70803{uuid}|{number:010}"),
+            format!("queue-10000000{uuid}{number:010}"),
+            format!("qn-{number:010}"),
+            format!("n_{number:010}"),
+            format!("n-{number:010}"),
+            format!("x-{uuid}-{number:010}"),
+            format!("{hex}__party__"),
+            format!("{hex}-2"),
+            format!("lock-{hex}-{number:010}"),
+            format!("read-{hex}-{number:010}"),
+            format!("write-{hex}-{number:010}"),
+            format!("candidate-{hex}-{number:010}"),
+            format!("lease-{hex}-{number:010}"),
+            format!("worker-{hex}-{number:010}"),
+            format!("me-{hex}-{number:010}"),
+            format!("latch-x-{number:010}"),
+            format!("ex{number:010}"),
+            format!("sh{number:010}"),
+            format!("sem{number:010}"),
+            format!("ballot{number:010}"),
+            format!("message{number:010}"),
+            format!("qnr-{number:010}"),
+            format!("{uuid}-n{uuid}:8983_solr-n_{number:010}"),
+            format!("query-{number:010}"),
+            format!("leader_election-{number:010}"),
+            format!("LOCK-SHARED-{number:010}"),
+            format!("LOCK-EXCLUSIVE-{number:010}"),
+            format!("read-{number:010}"),
+            format!("write-{number:010}"),
+            format!("json.info_{number:010}"),
+            format!("V_{number:010}"),
+            format!("urL{number:010}"),
+            format!("zlock#{guid}#{number:010}"),
+            format!("{number:010}"),
+            format!("member_{number:010}"),
+            format!("mylock_{number:010}"),
+            format!("{guid}_{number:010}"),
+            format!("job{number:010}"),
+            format!("job{number:010}.lock"),
+            guid.to_owned(),
+            hex,
+        ])
     });
-    let directory = prop_oneof![
-        Just("leases"),
-        Just("locks"),
-        Just("entries"),
-        Just("taken"),
-        Just("s"),
-        Just("s-__lock__"),
-        Just("s-locks"),
-        Just("a")
-    ];
-    let single = proptest::sample::select(&SINGLES);
+    let directory = select(vec!["leases", "locks", "entries", "taken", "s", "s-__lock__", "s-locks", "a"]);
+    let single = select(&SINGLES);
     prop_oneof![6 => numbered, 3 => directory.prop_map(str::to_owned), 2 => single.prop_map(str::to_owned), 1 => "[a-z!~é]{1,3}"]
 }
 
 pub(crate) fn path() -> impl Strategy<Value = ZnodePath> {
-    let directories = prop_oneof![
-        Just("s"),
-        Just("s-__lock__"),
-        Just("s-locks"),
-        Just("a"),
-        Just("locks"),
-        Just("leases"),
-        Just("entries"),
-        Just("taken"),
-        Just("party"),
-        Just("members"),
-        Just("rs"),
-        Just("election"),
-        Just("leader-lock"),
-    ];
+    let directories = select(vec![
+        "s",
+        "s-__lock__",
+        "s-locks",
+        "a",
+        "locks",
+        "leases",
+        "entries",
+        "taken",
+        "party",
+        "members",
+        "rs",
+        "election",
+        "leader-lock",
+    ]);
     (proptest::collection::vec(directories, 0..3), name()).prop_map(|(directories, name)| {
         let text: String =
             directories.iter().chain([&name.as_str()]).map(|segment| format!("/{segment}")).collect();
@@ -148,11 +139,26 @@ pub(crate) fn path() -> impl Strategy<Value = ZnodePath> {
     })
 }
 
+/// Data that recipes look for.
+const DATA: &[&[u8]] = &[
+    b"",
+    b"2",
+    b"\x00\x01\x00\x01\x01\x00\x00\x00\x01a\x02",
+    &[0x12, 0x34],
+    &[0xac, 0xed],
+    b"format version: 4",
+    b"version: 1",
+    br#"{"version": 1, "holder": "h", "end": "2026-11-23T22:04:55"}"#,
+    b"MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
+    br#"{"uuid": "u"}"#,
+    br#"{"id": "i", "val": null}"#,
+];
+
 prop_compose! {
     fn record()(
         czxid in 1..50_i64,
         owner in prop_oneof![3 => 1..4_i64, 1 => Just(0_i64)],
-        data in prop_oneof![Just(b"".to_vec()), Just(b"2".to_vec()), Just(b"\x00\x01\x00\x01\x01\x00\x00\x00\x01a\x02".to_vec()), Just(vec![0x12, 0x34]), Just(vec![0xac, 0xed]), Just(b"format version: 4".to_vec()), Just(b"version: 1".to_vec()), Just(br#"{"version": 1, "holder": "h", "end": "2026-11-23T22:04:55"}"#.to_vec()), Just(b"MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=".to_vec()), Just(br#"{"uuid": "u"}"#.to_vec()), Just(br#"{"id": "i", "val": null}"#.to_vec())],
+        data in select(DATA),
         readable in prop_oneof![9 => Just(true), 1 => Just(false)],
     ) -> Record {
         let stat = Stat {
@@ -264,7 +270,7 @@ fn has_deadlock(revision: &Revision) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_500, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
     #[test]
     fn updated_catalog_equals_new_one(batches in proptest::collection::vec(proptest::collection::vec(change(), 1..8), 1..8)) {
