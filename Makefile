@@ -16,6 +16,8 @@ demo:
 	PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
 
 # Unit tests, integration tests with a real ZooKeeper, and browser tests in Chromium.
+# The tests wait for a third of their time or more, so three of them share two cores.
+test: export RUST_TEST_THREADS ?= $(shell expr $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) \* 3 / 2)
 test:
 	.ci/install test
 	cargo bundle
