@@ -82,7 +82,7 @@ pub fn format_size(bytes: u64) -> String {
     }
 }
 
-/// The beginning of data as one line of text, or in hexadecimal if it is no text.
+/// The beginning of data as one line of text, or in hexadecimal if it is not text.
 pub fn format_preview(data: &[u8]) -> String {
     match truncated_text(data) {
         Some(text) => escape_invisible(&text.split_whitespace().collect::<Vec<_>>().join(" ")),
@@ -122,10 +122,10 @@ pub fn points(values: &[u32], width: f64, height: f64) -> String {
     if values.len() < 2 {
         return String::new();
     }
-    let most = f64::from(values.iter().copied().max().unwrap_or(0).max(1));
+    let max = f64::from(values.iter().copied().max().unwrap_or(0).max(1));
     let step = width / (values.len() - 1) as f64;
     let point = |(index, value): (usize, &u32)| {
-        let y = height - f64::from(*value) / most * (height - 2.0) - 1.0;
+        let y = height - f64::from(*value) / max * (height - 2.0) - 1.0;
         format!("{:.1},{y:.1}", index as f64 * step)
     };
     values.iter().enumerate().map(point).collect::<Vec<_>>().join(" ")

@@ -45,7 +45,7 @@ pub struct FullAccess(());
 
 const FULL_ACCESS: FullAccess = FullAccess(());
 
-/// What the server remembers about actions. The methods of [`ClusterContext`] use it.
+/// The in-memory state of actions. The methods of [`ClusterContext`] use it.
 #[derive(Debug)]
 pub struct Actions {
     /// The actions of the plans that people are reviewing.

@@ -223,7 +223,6 @@ impl VisibleCluster {
         Ok(VisibleRevisions::default().get(revision, &self.visibility))
     }
 
-    /// What was recorded of this cluster.
     pub fn recorded_period(&self) -> RecordedPeriod {
         self.cluster.recorder.period()
     }
@@ -240,7 +239,7 @@ impl VisibleCluster {
         self.cluster.recorder.nearest_change(from, direction, lock, is_visible).await
     }
 
-    /// Who held and awaited a lock in a range of time.
+    /// The holders and waiters of a lock in a time range.
     pub async fn lock_timeline(
         &self,
         lock: &ZnodePath,

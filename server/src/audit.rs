@@ -84,7 +84,7 @@ pub fn job_detail(job: &str) -> String {
     format!("part of the bulk job {job}")
 }
 
-/// Who did what with which outcome, and why.
+/// A summary with user, action, outcome and reason.
 pub fn describe_action(entry: &AuditEntry, outcome: &str) -> String {
     let reason = entry.reason.as_deref().or(entry.detail.as_deref()).unwrap_or_default();
     format!("{} by {}: {outcome}; {reason}", entry.kind, entry.who)

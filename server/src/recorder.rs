@@ -106,7 +106,7 @@ impl Recorder {
         Self(shared)
     }
 
-    /// What is recorded, apart from the gaps.
+    /// The time range of the recording, which may have gaps.
     pub fn period(&self) -> RecordedPeriod {
         let periods = self.0.periods.lock();
         RecordedPeriod {

@@ -19,13 +19,13 @@ const MAX_NEW_ROWS_PER_FRAME: u64 = 4;
 
 /// Records before each frame which rows are in the page.
 const RECORD_ROWS: &str = "
-    window.busy = { shown: null, most: 0, turned: [] };
+    window.busy = { shown: null, max_new: 0, turned: [] };
     const look = now => {
         const rows = [...document.querySelectorAll('[data-testid=lock-row]')].map(row => row.dataset.path);
         const before = window.busy.shown;
         if (before && before.join() !== rows.join()) {
             window.busy.turned.push(now);
-            window.busy.most = Math.max(window.busy.most, rows.filter(path => !before.includes(path)).length);
+            window.busy.max_new = Math.max(window.busy.max_new, rows.filter(path => !before.includes(path)).length);
         }
         window.busy.shown = rows;
         requestAnimationFrame(look);
@@ -142,8 +142,8 @@ async fn busy_list_is_reordered_once_a_second() {
     let seen = browser.script("return window.busy").await;
     let turned: Vec<f64> =
         seen["turned"].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
-    let most = seen["most"].as_u64().expect("rows entered");
-    assert!((1..=MAX_NEW_ROWS_PER_FRAME).contains(&most), "{most} new rows in one frame");
+    let max_new = seen["max_new"].as_u64().expect("rows entered");
+    assert!((1..=MAX_NEW_ROWS_PER_FRAME).contains(&max_new), "{max_new} new rows in one frame");
     // Count changes within half a second as one.
     let turns = 1 + turned.windows(2).filter(|pair| pair[1] - pair[0] > 500.0).count();
     // A late frame splits one reordering into two.

@@ -30,7 +30,7 @@ async fn revocable_holder_releases_on_request() {
     let Some(curator) = fixture.curator().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
-    let lock = "/ladder/listens";
+    let lock = "/remedies/listens";
     let mut sessions = Vec::new();
     for (name, more) in [("listener", json!({"revocable": true, "lets_go": true})), ("plain", json!({}))] {
         sessions.push(curator.create_client(name, "InterProcessMutex", lock, more).await);
@@ -66,7 +66,7 @@ async fn revocable_holder_releases_on_request() {
     let reason = browser.wait_for_text(REVOKE, "the reason", |text| text.contains("has data")).await;
     assert!(!browser.is_enabled(&ask).await, "{reason}");
     let force = browser.text(RELEASE).await;
-    check_appearance(&browser, "ladder").await;
+    check_appearance(&browser, "remedies").await;
     browser.click_selector(&format!("{RELEASE} [data-testid=rung-release-button]")).await;
     let plan = plan_text(&browser).await;
     for reported in [&force, &plan] {
@@ -87,7 +87,7 @@ async fn evict_releases_all_but_excluded_locks() {
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
     let session = curator.connect_client("hoarder").await;
-    let paths = ["/ladder/one", "/ladder/two", "/ladder/odd"];
+    let paths = ["/remedies/one", "/remedies/two", "/remedies/odd"];
     for path in paths {
         curator.create("hoarder", path, "InterProcessMutex", path, json!({})).await;
         curator.hold(path).await;
@@ -96,7 +96,7 @@ async fn evict_releases_all_but_excluded_locks() {
     curator.start_acquiring("heir").await;
     zookeeper::wait_for_children(&observer, paths[0], 2).await;
     // Curator sorts it first, so nobody would acquire the lock after a release.
-    zookeeper::put(&observer, "/ladder/odd/0", b"").await;
+    zookeeper::put(&observer, "/remedies/odd/0", b"").await;
 
     open_screen(&browser, &fixture.console, &format!("session?id={session}")).await;
     browser
@@ -109,31 +109,31 @@ async fn evict_releases_all_but_excluded_locks() {
     let left = "[data-testid=plan-excluded]";
     let reason =
         browser.wait_for_text(left, "the excluded lock", |text| text.contains("delete it first")).await;
-    assert!(reason.starts_with("/ladder/odd/"), "{reason}");
+    assert!(reason.starts_with("/remedies/odd/"), "{reason}");
     let deleted = browser.attributes("[data-testid=plan-znode]", "data-path").await;
     assert_eq!(deleted.len(), 2, "{deleted:?}");
     for path in &paths[..2] {
         assert!(deleted.iter().any(|znode| znode.starts_with(path)), "{path} in {deleted:?}");
     }
     let plan = browser.text(PLAN_DIALOG).await;
-    assert!(plan.contains(&session) && plan.contains("At /ladder/one"), "{plan}");
+    assert!(plan.contains(&session) && plan.contains("At /remedies/one"), "{plan}");
     check_appearance(&browser, "sheet-evict").await;
 
     // A lock acquired during the review makes a new review necessary.
-    curator.create("hoarder", "late", "InterProcessMutex", "/ladder/late", json!({})).await;
+    curator.create("hoarder", "late", "InterProcessMutex", "/remedies/late", json!({})).await;
     curator.hold("late").await;
     browser.find("[data-testid=plan-changed]").await;
     assert!(!browser.is_enabled(EXECUTE).await);
     browser
         .wait_for_text("[data-testid=plan-znode].differs", "the new lock", |text| {
-            text.contains("/ladder/late/")
+            text.contains("/remedies/late/")
         })
         .await;
     browser.click("plan-look-again").await;
     browser.wait_until_gone("[data-testid=plan-changed]").await;
     confirm_plan(&browser, "its host hangs", session_suffix(&session)).await;
     curator.wait_for_state("heir", ObjectState::Holding).await;
-    for (path, left) in [(paths[1], 0), ("/ladder/late", 0), (paths[2], 2)] {
+    for (path, left) in [(paths[1], 0), ("/remedies/late", 0), (paths[2], 2)] {
         zookeeper::wait_for_children(&observer, path, left).await;
     }
     browser.click("plan-close").await;
@@ -151,14 +151,14 @@ async fn stuck_lock_is_cured_from_its_finding() {
     let Some(fixture) = fixture().await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let lock = "/ladder/readers";
+    let lock = "/remedies/readers";
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
     let reader = fixture.client().await;
     zookeeper::put(&reader, lock, b"").await;
     let place = format!("{lock}/{}__rlock__", "5e".repeat(16));
     create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &place, b"old reader").await;
-    kazoo.create_client("ladder-writer", "WriteLock", lock, json!({})).await;
-    kazoo.start_acquiring("ladder-writer").await;
+    kazoo.create_client("writer", "WriteLock", lock, json!({})).await;
+    kazoo.start_acquiring("writer").await;
     let members = zookeeper::wait_for_children(&reader, lock, 2).await;
     let writer = members.iter().find(|name| name.contains("__lock__")).unwrap();
     let (_, _, watcher) = reader.get_and_watch_data(&format!("{lock}/{writer}")).await.unwrap();

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::helpers::wait_until_live;
 
-/// What identifies a screen. Ages and counts are left out, because they change.
+/// The state that identifies a screen. Ages and counts are left out, because they change.
 const SCREEN_STATE: &str = "
     const texts = (selector, read) => [...document.querySelectorAll(selector)].map(read);
     return JSON.stringify({

@@ -1,4 +1,4 @@
-//! What tests need to have installed.
+//! Finds the programs and libraries that tests need.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};

@@ -96,7 +96,7 @@ impl CertificateAuthority {
                 vec![CertificateDer::from(signed.der().to_vec())],
                 PrivateKeyDer::try_from(key.serialize_der()).expect("a key"),
             )
-            .expect("they fit")
+            .expect("the key matches the certificate")
     }
 }
 
@@ -152,7 +152,7 @@ impl TlsServer {
         self.address.port()
     }
 
-    /// What clients have sent, decrypted.
+    /// The decrypted bytes from all clients.
     pub fn received_bytes(&self) -> Vec<u8> {
         self.received.lock().clone()
     }

@@ -235,8 +235,8 @@ const WORD_PARAMETERS: [(&str, &str); 13] = [
     ("/audit/export?", "format"),
 ];
 
-fn invalid_number(most: u64) -> impl Strategy<Value = String> {
-    let beyond = (u128::from(most) + 1)..=u128::MAX;
+fn invalid_number(max: u64) -> impl Strategy<Value = String> {
+    let beyond = (u128::from(max) + 1)..=u128::MAX;
     prop_oneof![
         Just("-1".to_owned()),
         Just("NaN".to_owned()),
@@ -270,13 +270,13 @@ async fn invalid_parameters_are_refused_quickly() {
         assert!(matches!(reply.status, 400 | 414 | 431), "{shown}: {} {}", reply.status, reply.text);
         assert!(reply.text.len() < 8 * 1024, "{shown}: the value is not repeated completely");
     };
-    for (address, name, most) in NUMBER_PARAMETERS {
+    for (address, name, max) in NUMBER_PARAMETERS {
         for _ in 0..24 {
-            let value = sample(&mut runner, &invalid_number(most));
+            let value = sample(&mut runner, &invalid_number(max));
             refused(format!("{address}{name}={}", encode_query(&value))).await;
         }
-        if most < u64::MAX {
-            refused(format!("{address}{name}={}", most + 1)).await;
+        if max < u64::MAX {
+            refused(format!("{address}{name}={}", max + 1)).await;
         }
         refused(format!("{address}{name}=1&{name}=2")).await;
         refused(format!("{address}{name}=1&never={name}")).await;

@@ -180,12 +180,12 @@ async fn new_deny_rule_applies_to_open_streams() {
     };
     let (first, start) = (newest().await.as_u64().unwrap(), Instant::now());
     stream.wait_for(journal, TIMEOUT, "the journal is shown", |_| true).await;
-    let most = Duration::from_secs(60);
+    let limit = Duration::from_secs(60);
     let mut before = first;
     while before < first + 1_000 {
-        assert!(start.elapsed() < most, "{} events in {most:?}", before - first);
+        assert!(start.elapsed() < limit, "{} events in {limit:?}", before - first);
         for _ in 0..20 {
-            tokio::time::timeout(most, stream.next()).await.expect("the stream is active");
+            tokio::time::timeout(limit, stream.next()).await.expect("the stream is active");
         }
         before = newest().await.as_u64().unwrap();
     }

@@ -1,4 +1,4 @@
-//! What containers and Kubernetes need: variables, the one-time key, the second listener and restarts.
+//! Support for containers and Kubernetes: variables, the one-time key, the second listener and restarts.
 
 use std::process::Command;
 

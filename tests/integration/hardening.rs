@@ -263,8 +263,8 @@ async fn sign_in_flood_uses_bounded_memory() {
     assert!(longest < Duration::from_secs(10), "other users are served: {longest:?}");
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as u64;
-        let most = before + cores * 19_456 + 48 * 1024;
-        assert!(after < most, "{before} KiB before, {after} KiB after");
+        let max_kib = before + cores * 19_456 + 48 * 1024;
+        assert!(after < max_kib, "{before} KiB before, {after} KiB after");
     }
 }
 

@@ -177,7 +177,7 @@ async fn routes_enforce_roles() {
         (RequiredAccess::Role(Role::Operator), &ann),
         (RequiredAccess::Role(Role::Admin), &bob),
     ];
-    for ((method, path), (least, body)) in &table {
+    for ((method, path), (min_role, body)) in &table {
         if *path == "/api/v1/logout" {
             continue;
         }
@@ -188,7 +188,7 @@ async fn routes_enforce_roles() {
                 (RequiredAccess::Public, 401, Some(RefusalCode::NotSignedIn))
                     | (RequiredAccess::Role(_), 403, Some(RefusalCode::Forbidden))
             );
-            assert_eq!(is_protected, role < *least, "{method} {path} as {role:?}: {status} {code:?}");
+            assert_eq!(is_protected, role < *min_role, "{method} {path} as {role:?}: {status} {code:?}");
             assert!(status != 500, "{method} {path} as {role:?}");
             if *path == "/api/v1/freeze" && !is_protected {
                 let unfreeze = json!({"on": false, "reason": "a test"});

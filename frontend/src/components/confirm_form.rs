@@ -30,7 +30,7 @@ pub(crate) struct ConfirmFields {
 }
 
 impl ConfirmFields {
-    /// What is missing to execute the plan. Reactive.
+    /// The reason why the plan cannot be executed yet. Reactive.
     pub(crate) fn missing(
         self,
         requirements: &Requirements,

@@ -15,7 +15,7 @@ use crate::state::browser_time_ms;
 
 /// Narrower lists have two lines per row.
 pub(crate) const NARROW_WIDTH: f64 = 620.0;
-/// With one and two lines. Same as in the style sheet.
+/// The heights of one-line and two-line rows. Same as in the style sheet.
 const ROW_HEIGHTS: [f64; 2] = [32.0, 56.0];
 
 #[derive(Clone, Copy)]
@@ -171,7 +171,7 @@ where
     }
 }
 
-/// For a list on a page that scrolls itself. It grows with its rows, up to a limit in the style sheet.
+/// For a list on a scrolling page. It grows with its rows, up to a limit in the style sheet.
 pub(crate) fn rows_box(class: &'static str, count: Memo<usize>, rows: impl IntoView + 'static) -> AnyView {
     let height = move || format!("calc({} * var(--line-height) + var(--head-height))", count.get());
     view! { <div class=format!("rows-box {class}") style:height=height>{rows.into_any()}</div> }.into_any()

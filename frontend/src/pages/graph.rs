@@ -50,11 +50,15 @@ impl GraphView {
         element.map_or((0.0, 0.0), |div| (f64::from(div.client_width()), f64::from(div.client_height())))
     }
 
-    fn fit(self, least: f64) {
+    fn fit(self, min_scale: f64) {
         let diagram = self.layout.with_untracked(diagram_size);
         let (width, height) = self.size();
         if width > 0.0 {
-            self.pan_zoom.set(PanZoom::fit(diagram, (width, height.max(MAX_HEIGHT.min(diagram.1))), least));
+            self.pan_zoom.set(PanZoom::fit(
+                diagram,
+                (width, height.max(MAX_HEIGHT.min(diagram.1))),
+                min_scale,
+            ));
         }
     }
 

@@ -126,8 +126,8 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
     });
     let shown = move |members: Memo<Vec<Member>>| {
         move || {
-            let most = if all.get() { usize::MAX } else { INITIAL_MEMBERS };
-            members.read().iter().take(most).map(|member| member.path.to_string()).collect::<Vec<_>>()
+            let limit = if all.get() { usize::MAX } else { INITIAL_MEMBERS };
+            members.read().iter().take(limit).map(|member| member.path.to_string()).collect::<Vec<_>>()
         }
     };
     let row = move |members: Memo<Vec<Member>>, index: ReadSignal<usize>, path: String| {

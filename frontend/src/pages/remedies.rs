@@ -1,4 +1,4 @@
-//! What can be done about each holder of a lock, safest first, and cures for its findings.
+//! Remedies for each holder of a lock, safest first, and cures for its findings.
 
 use leptos::prelude::*;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};

@@ -166,8 +166,8 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
     let all = RwSignal::new(false);
     let count = move || session.read().as_ref().map_or(0, |session| session.ephemerals as usize);
     let shown = move || {
-        let most = if all.get() { usize::MAX } else { INITIAL_ZNODES };
-        own_znodes.read().iter().take(most).map(ToString::to_string).collect::<Vec<_>>()
+        let limit = if all.get() { usize::MAX } else { INITIAL_ZNODES };
+        own_znodes.read().iter().take(limit).map(ToString::to_string).collect::<Vec<_>>()
     };
     let row = move |path: String| {
         let target = path.clone();

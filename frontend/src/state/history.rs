@@ -45,7 +45,7 @@ pub(crate) struct History {
     clock: Clock,
     toasts: Toasts,
     range: Memo<TimeRange>,
-    /// What the rows of the map are.
+    /// The grouping of the map's rows.
     pub(crate) by: Memo<ContentionBy>,
     pub(crate) map: RwSignal<Option<ContentionMap>>,
     /// Those in the range of the map.

@@ -30,7 +30,7 @@ pub(crate) struct ZnodeSearch {
     run: StoredValue<u32>,
 }
 
-/// What is left until the search pauses.
+/// The remaining budget before the search pauses.
 #[derive(Clone, Copy)]
 struct Allowance {
     matches: usize,

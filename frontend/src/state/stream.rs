@@ -271,7 +271,7 @@ impl Stream {
                     signals.refusal.set(Some(detail));
                 }
             }
-            // The socket closes next, which is handled there.
+            // After `Bye` the server closes the socket, which starts a reconnect.
             Received::Other(_) | Received::Ignored => {}
         }
     }

@@ -1,4 +1,4 @@
-//! What a lock's timeline shows. Contenders that still exist end `now`.
+//! The data of a lock's timeline. Contenders that still exist end `now`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -178,7 +178,7 @@ def stuck_consumer(path):
     return behavior
 
 
-def transfer(first, second, patience):
+def transfer(first, second, timeout):
     """Holds one lock and waits for the other, which its counterpart holds, until one of them gives up."""
 
     def behavior(client):
@@ -189,7 +189,7 @@ def transfer(first, second, patience):
             time.sleep(2)
             client.report("waits", lock=second)
             try:
-                other.acquire(timeout=patience)
+                other.acquire(timeout=timeout)
                 client.report("acquired", lock=second, node=client.lock_node(other))
                 time.sleep(3)
                 other.release()

@@ -17,7 +17,7 @@ enum NodeNames {
     Custom(&'static str),
 }
 
-/// What each client does with its lock, again and again.
+/// The loop that each client runs on its lock.
 #[derive(Debug, Clone, Copy)]
 struct Turns {
     path: &'static str,

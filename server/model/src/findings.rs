@@ -137,7 +137,7 @@ fn deadlock(deadlock: &Deadlock) -> Finding {
         chain.join("; ")
     );
     let sessions = members.iter().map(|member| member.session).collect();
-    // Who may see the finding depends on these paths, and the sentence names every lock.
+    // The visibility of the finding depends on these paths, and the sentence names every lock.
     let victim = deadlock.victim.iter().map(|victim| victim.member.clone());
     let evidence = victim.chain(members.iter().map(|member| member.holds.clone())).collect();
     Finding::new("deadlock", Severity::Critical, FindingSubject::Sessions(sessions), sentence, evidence)

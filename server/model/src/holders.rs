@@ -1,4 +1,4 @@
-//! Who holds a lock and who waits, by the rule of its recipe.
+//! Finds the holders and waiters of a lock, by the rule of its recipe.
 
 use serde_json::Value;
 use zooscope_protocol::{LockMode, Member, MemberState, Timestamp, ZnodePath};

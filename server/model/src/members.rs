@@ -126,15 +126,17 @@ impl Members {
 
     /// The members of a session, in their order.
     pub(crate) fn owned_by(&self, session: SessionId) -> impl DoubleEndedIterator<Item = &Position> {
-        let least = Position {
+        let lower_bound = Position {
             primary: i64::MIN,
             sequence: i32::MIN,
             mode: LockMode::Exclusive,
             name: Name::from(""),
         };
         let range = match session.0.checked_add(1) {
-            Some(next) => self.by_session.range((session, least.clone())..(SessionId(next), least)),
-            None => self.by_session.range((session, least)..),
+            Some(next) => {
+                self.by_session.range((session, lower_bound.clone())..(SessionId(next), lower_bound))
+            }
+            None => self.by_session.range((session, lower_bound)..),
         };
         range.map(|(_, position)| position)
     }

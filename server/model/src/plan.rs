@@ -238,7 +238,7 @@ fn identity_guards(target: &Target) -> Vec<PlanMessage> {
     ]
 }
 
-/// Who is notified of a change, as far as the servers have reported their watches.
+/// The sessions that are notified of a change, as far as the servers have reported their watches.
 fn watchers_effect(state: &ClusterState, is_changed: impl Fn(&ZnodePath) -> bool) -> Option<PlanMessage> {
     let reported = state.session_report.watches.values().flat_map(|watches| &watches.by_path);
     let watchers: BTreeSet<&SessionId> =

@@ -1,4 +1,4 @@
-//! What the servers report about sessions: their clients, and who watches what. The servers are asked on demand and rarely, so a report is
+//! The servers' report about sessions: their clients and watches. The servers are asked on demand and rarely, so a report is
 //! older than the tree beside it.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -18,9 +18,11 @@ mod statistics;
 mod znodes;
 
 pub use crate::findings::finding_counts;
-pub use locks::{hidden_names, lock, lock_around, lock_because, lock_member, lock_paths, lock_positions};
+pub use locks::{
+    hidden_names, lock, lock_around, lock_detection_reason, lock_member, lock_paths, lock_positions,
+};
 pub use overview::{MAX_OVERVIEW_FINDINGS, overview};
-pub use queues::{items, items_after, queue, queue_because, queue_paths, queue_positions};
+pub use queues::{items, items_after, queue, queue_detection_reason, queue_paths, queue_positions};
 pub use recipe_trial::trial;
 pub use remedies::remedies;
 pub use sessions::{session, sessions};
@@ -36,7 +38,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
     const MAX_MEMBERS: usize = 1_000;
     const MAX_LISTED_HOLDERS: usize = 4;
     match view {
-        // The number of the revision always changes, and says nothing about the mirror.
+        // Omit the revision number, or every revision would cause a delta.
         View::Status => {
             Content::Status(ClusterInfo { revision: RevisionId::default(), ..revision.info.clone() })
         }
@@ -55,7 +57,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
                 return Content::Lock(LockDetail::default());
             };
             let (holders, waiters) = (std::mem::take(&mut lock.holders), std::mem::take(&mut lock.waiters));
-            let because = lock_because(revision, path);
+            let because = lock_detection_reason(revision, path);
             let (remedies, cures) = remedies(revision, path);
             let lock = Some(Box::new(lock));
             Content::Lock(LockDetail { lock, holders, waiters, because, remedies, cures })
@@ -73,7 +75,7 @@ pub fn view_content(revision: &Revision, view: &View) -> Content {
             queue: queue(revision, path).map(Box::new),
             start: *start,
             items: items(revision, path, *start as usize, *limit as usize).unwrap_or_default(),
-            because: queue_because(revision, path),
+            because: queue_detection_reason(revision, path),
         }),
         View::Sessions { query, limit } => Content::Sessions(sessions(revision, query, *limit as usize)),
         View::Session { session: id } => Content::Session(session(revision, *id)),
@@ -102,7 +104,7 @@ pub fn contended_locks(revision: &Revision) -> impl Iterator<Item = &ZnodePath> 
     crate::findings::contended_locks(revision).map(|(path, _)| path)
 }
 
-/// The sessions that wait for a lock, the next holder first. A persistent znode has none.
+/// The sessions that wait for a lock, the next holder first. `None` for a persistent waiter.
 pub fn waiting_sessions(revision: &Revision, lock: &ZnodePath) -> impl Iterator<Item = Option<SessionId>> {
     revision.wait_analysis().sessions_waiting_for(lock)
 }

@@ -1,4 +1,4 @@
-//! Who waits for whom: how many contenders each lock and session blocks, and which sessions wait for each other.
+//! The wait graph: how many contenders each lock and session blocks, and which sessions wait for each other.
 //!
 //! A session that waits for a lock waits for its holders: until all of them release it (a mutex, a writer behind readers), or any of them (a
 //! semaphore). The nodes are sessions and not contenders, because one thread of a process may hold what another one needs. A session that waits
@@ -54,7 +54,7 @@ impl WaitAnalysis {
         self.input.session_index(session).map_or(0, |index| self.blocked_by_session[index])
     }
 
-    /// The sessions that wait for a lock, the next holder first. A persistent znode has none.
+    /// The sessions that wait for a lock, the next holder first. `None` for a persistent waiter.
     pub(crate) fn sessions_waiting_for(&self, path: &ZnodePath) -> impl Iterator<Item = Option<SessionId>> {
         // The locks are sorted by path.
         let lock = self.input.locks.binary_search_by(|lock| lock.path.cmp(path)).ok();

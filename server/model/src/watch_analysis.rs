@@ -1,4 +1,4 @@
-//! Compares the requested locks with the watches that the servers report.
+//! Compares locks with the watches that the servers report.
 //!
 //! A report is some seconds older than the tree with which it is compared, so a waiter whose predecessor has just left seems to watch
 //! nothing. Therefore a problem counts only if two successive reports show it.
@@ -56,7 +56,7 @@ struct WatchProblems {
     waiting_holders: BTreeSet<(ZnodePath, Zxid)>,
 }
 
-/// A reader of kazoo before 2.9 that watches a later writer, each with the transaction that created it. The reader looks like a waiter or
+/// A reader of kazoo before 2.9 that watches a later writer, both identified by path and czxid. The reader looks like a waiter or
 /// even a holder, but its client is blocked.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StuckReader {
@@ -71,7 +71,7 @@ pub(crate) struct SilentWaiter {
     predecessor: ZnodePath,
     /// The siblings that its session watches.
     pub(crate) watched: BTreeSet<ZnodePath>,
-    /// Those of them that do not exist.
+    /// The watched siblings that don't exist.
     pub(crate) deleted: BTreeSet<ZnodePath>,
 }
 
@@ -95,7 +95,7 @@ impl WatchAnalysis {
         let reports = WatchedLock::all(tree, catalog, report).map(|lock| {
             let (path, at) = (lock.directory.path, lock.watches.at);
             let mut latest = lock.problems(own_session);
-            // An incomplete report does not clear a holder that two complete ones disproved.
+            // An incomplete report does not reset a failed holder check.
             if !latest.complete {
                 latest.waiting_holders = self.waiting_holders(path).cloned().collect();
             }
@@ -153,7 +153,7 @@ impl WatchAnalysis {
     }
 
     pub(crate) fn check_holder(&self, lock: &ZnodePath, holder: &Member, now: Timestamp) -> HolderCheck {
-        /// Up to this age a report supports a holder.
+        /// Older reports cannot pass the holder check.
         const MAX_AGE_MS: u64 = 10_000;
         let Some(reports) = self.0.get(lock) else { return HolderCheck::Pending };
         let waits = |problems: &WatchProblems| {

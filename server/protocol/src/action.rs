@@ -14,7 +14,7 @@ pub use plan::{Confirmation, ExcludedZnode, ExpectedZnode, Plan, PlanMessage, St
 pub use refusal::{Refusal, RefusalCode};
 pub use znodes::{Create, CreateMode, SetAcl, SetData};
 
-/// What an operator requests.
+/// An operator's request to change znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]

@@ -27,7 +27,7 @@ pub struct Problem {
     pub status: u16,
     /// The name of the HTTP status.
     pub title: String,
-    /// What went wrong and what to do.
+    /// The error message, with advice.
     pub detail: String,
     /// The reason, for programs.
     pub code: RefusalCode,
@@ -86,11 +86,11 @@ pub struct LockBody {
     /// How it was recognised, as a sentence. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
-    /// What can be done about the first 20 holders, sorted by path. Absent in lists.
+    /// Remedies for the first 20 holders, sorted by path. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "ladders")]
     pub remedies: Option<Vec<HolderRemedies>>,
-    /// What unblocks the lock if it is blocked for a known reason. Absent in lists.
+    /// Remedies for known causes of a stuck lock. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cures: Option<Vec<Remedy>>,
 }
@@ -115,7 +115,7 @@ pub struct QueueBody {
 pub struct ClientSessionBody {
     /// Its id.
     pub session: SessionId,
-    /// What the servers report about its client.
+    /// Client details from the servers.
     #[serde(flatten)]
     pub client_info: ClientInfo,
     /// In how many milliseconds it expires unless its client sends something before.
@@ -202,20 +202,20 @@ pub struct PlanWithRequirements<P> {
     /// The plan.
     #[serde(flatten)]
     pub plan: P,
-    /// What is required to execute it.
+    /// The requirements for its execution.
     #[serde(default)]
     #[serde(rename = "demands")]
     pub requirements: Requirements,
 }
 
 impl PlanBody {
-    /// What must be typed, if anything.
+    /// The text to type, if anything.
     pub fn confirmation(&self) -> Option<&Confirmation> {
         (self.plan.always_needs_confirmation() || self.requirements.typed).then_some(&self.plan.confirm)
     }
 }
 
-/// What is required for an action at a path.
+/// The requirements for an action at a path.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Requirements {
@@ -253,7 +253,7 @@ pub struct PermissionBody {
     pub allowed: bool,
     /// Why the user does not have it, as a sentence.
     pub because: Option<String>,
-    /// What is required to use it.
+    /// The requirements for its use.
     #[serde(rename = "demands")]
     pub requirements: Requirements,
 }
@@ -382,7 +382,7 @@ pub struct UserBody {
     pub proved_ms: Option<u64>,
     /// Whether the server executes no actions.
     pub read_only: bool,
-    /// Who has stopped all actions, and why, as a sentence.
+    /// The author and reason of a freeze, as a sentence.
     pub frozen: Option<String>,
     /// The version of the server.
     pub version: String,

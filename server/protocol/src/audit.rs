@@ -32,7 +32,7 @@ pub struct AuditEntry {
     /// The address of the client.
     #[serde(default)]
     pub address: Option<IpAddr>,
-    /// What was done: the `type` of an action, or for example `recipe`, `login` or `archive`.
+    /// The `type` of an action, or for example `recipe`, `login` or `archive`.
     #[serde(default)]
     pub kind: String,
     /// The znode that it is about, if any.
@@ -59,7 +59,7 @@ pub struct AuditEntry {
     pub hash: String,
 }
 
-/// What tells a znode from another one with the same path.
+/// Distinguishes a znode from another one with the same path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditIdentity {

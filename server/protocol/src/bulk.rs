@@ -19,7 +19,7 @@ pub struct BulkRequest {
     pub select: Selection,
 }
 
-/// What is done to each item.
+/// The operation for each item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
@@ -116,7 +116,7 @@ pub struct SelectedJob {
     pub job: String,
 }
 
-/// What a bulk action will do.
+/// The items and effects of a bulk action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BulkPlan {
@@ -134,11 +134,11 @@ pub struct BulkPlan {
     pub refused: Vec<ExcludedZnode>,
     /// The number of items that are left out.
     pub refused_count: u32,
-    /// What can go wrong.
+    /// The risks.
     pub warnings: Vec<PlanMessage>,
-    /// What happens next.
+    /// The expected consequences.
     pub effects: Vec<PlanMessage>,
-    /// What the operator types to confirm.
+    /// The text that the operator types to confirm.
     pub confirm: Confirmation,
 }
 
@@ -208,7 +208,7 @@ pub enum BulkState {
 pub struct BulkResult {
     /// The item.
     pub path: ZnodePath,
-    /// What happened.
+    /// The result.
     pub outcome: BulkOutcome,
     /// The reason, for programs.
     pub code: Option<RefusalCode>,
@@ -220,7 +220,7 @@ pub struct BulkResult {
     pub audit_id: Option<String>,
 }
 
-/// What happened to one item.
+/// The result for one item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

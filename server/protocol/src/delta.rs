@@ -39,7 +39,7 @@ pub enum Delta {
         /// The remedies that changed.
         #[serde(rename = "ladders")]
         remedies: RowChanges<HolderRemedies>,
-        /// What unblocks the lock.
+        /// Remedies for known causes of a stuck lock.
         cures: Vec<Remedy>,
     },
     /// Changes in a list of queues.

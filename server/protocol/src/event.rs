@@ -12,7 +12,7 @@ pub struct Event {
     pub seq: u64,
     /// When the console noticed it.
     pub at: Timestamp,
-    /// What happened.
+    /// The type of the event.
     pub kind: EventKind,
     /// The znode that it is about, if any.
     pub path: Option<ZnodePath>,
@@ -25,7 +25,7 @@ pub struct Event {
     pub note: Option<String>,
 }
 
-/// What happened.
+/// The type of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

@@ -14,15 +14,15 @@ pub struct Finding {
     pub code: String,
     /// How urgent it is.
     pub severity: Severity,
-    /// What is wrong, and the evidence.
+    /// The problem and its evidence.
     pub sentence: String,
-    /// What it is about.
+    /// The subject.
     pub about: FindingSubject,
     /// The znodes that are the evidence, at most a few.
     pub members: Vec<ZnodePath>,
 }
 
-/// What a finding is about.
+/// The subject of a finding.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

@@ -1,4 +1,4 @@
-//! What the console has recorded: who held and awaited each lock, and the incidents.
+//! The recorded past: holders, waiters and incidents.
 
 use serde::{Deserialize, Serialize};
 
@@ -71,7 +71,7 @@ pub struct RecordedContender {
     pub mode: LockMode,
     /// The session that owned it.
     pub session: Option<SessionId>,
-    /// Who it was, from the data that its library writes.
+    /// The client's name, from the data that its library writes.
     pub identity: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
@@ -129,7 +129,7 @@ pub struct Percentiles {
     pub max_ms: u64,
 }
 
-/// What the rows of a [`ContentionMap`] are.
+/// The grouping of the rows in a [`ContentionMap`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -185,9 +185,9 @@ pub struct Incident {
     pub code: String,
     /// The highest severity that it reached.
     pub severity: Severity,
-    /// What it is about.
+    /// The subject.
     pub about: FindingSubject,
-    /// What was wrong, and the evidence.
+    /// The problem and its evidence.
     pub sentence: String,
     /// When the finding began.
     pub since: Timestamp,
@@ -195,7 +195,7 @@ pub struct Incident {
     pub until: Option<Timestamp>,
     /// The affected sessions, at most 100.
     pub sessions: Vec<SessionId>,
-    /// What users of the console did about it, the oldest first.
+    /// Related actions of operators, the oldest first.
     pub actions: Vec<Event>,
     /// Until when it causes no alert.
     pub muted_until: Option<Timestamp>,

@@ -43,7 +43,7 @@ pub struct Lock {
     pub waiting_since: Option<Timestamp>,
     /// Why the console never acts on it, as a sentence: it is part of a system that would be harmed.
     pub hands_off: Option<String>,
-    /// What is wrong with it.
+    /// Its problems.
     pub findings: Vec<Finding>,
 }
 
@@ -95,7 +95,7 @@ pub struct Member {
     pub mode: LockMode,
     /// The session that owns it. `None` for a persistent znode.
     pub session: Option<SessionId>,
-    /// Who it is, from the data that its library writes.
+    /// The client's name, from the data that its library writes.
     pub identity: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
@@ -242,7 +242,7 @@ impl Lock {
         (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
     }
 
-    /// What a list of locks is sorted by, in ascending order. Locks with equal keys are sorted by path.
+    /// The ascending sort key. Locks with equal keys are sorted by path.
     pub fn sort_key(&self, sort: LockSort) -> [i64; 3] {
         // A lock that nobody holds or waits for comes last.
         let since = |time: Option<Timestamp>| time.map_or(i64::MAX, |time| time.0);

@@ -34,7 +34,7 @@ pub struct Queue {
     pub trend: Vec<u32>,
     /// Why the console never acts on it, as a sentence.
     pub hands_off: Option<String>,
-    /// What is wrong with it.
+    /// Its problems.
     pub findings: Vec<Finding>,
 }
 
@@ -119,7 +119,7 @@ pub struct DeadLetterOrigin {
     pub created: Timestamp,
     /// When it was moved.
     pub at: Timestamp,
-    /// Who moved it.
+    /// The user who moved it.
     pub by: String,
     /// The reason that was given.
     pub reason: String,
@@ -144,7 +144,7 @@ pub enum QueueSort {
 impl DeadLetterOrigin {
     /// The name of the znode that stores the origin.
     pub const ZNODE_NAME: &str = "origin";
-    /// What follows the name of the queue in the name of the directory for its dead letters.
+    /// The dead-letter directory has the queue's name with this suffix.
     pub const DIRECTORY_SUFFIX: &str = "-dead-letter";
 }
 
@@ -182,7 +182,7 @@ impl Queue {
         (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
     }
 
-    /// What a list of queues is sorted by, in ascending order. Queues with equal keys are sorted by path.
+    /// The ascending sort key. Queues with equal keys are sorted by path.
     pub fn sort_key(&self, sort: QueueSort) -> [i64; 3] {
         match sort {
             QueueSort::Oldest => [self.oldest.map_or(i64::MAX, |time| time.0), 0, 0],

@@ -13,7 +13,7 @@ pub struct Declaration {
     pub name: String,
     /// The paths of the directories. `*` matches one segment or a part of one, `**` any number of segments.
     pub path: String,
-    /// What each directory is.
+    /// The kind of lock or queue.
     pub kind: DeclaredKind,
     /// A regular expression for the whole names of the members. They are sorted by the number in the group `sequence`, in a
     /// priority queue first by that in the group `priority`. Without a number they are sorted by creation.
@@ -73,7 +73,7 @@ pub enum IdentityDecoder {
     Hex,
 }
 
-/// What a declaration would recognise.
+/// The locks and queues that a declaration would recognise.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecipeTrial {
@@ -123,7 +123,7 @@ pub struct BuiltInRecipe {
     pub layout: String,
 }
 
-/// What a recipe creates.
+/// The kind of lock or queue that a recipe creates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

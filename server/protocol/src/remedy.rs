@@ -1,10 +1,10 @@
-//! What can be done about the holders of a lock, and what unblocks a lock.
+//! Remedies for stuck locks and their holders.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{RefusalCode, Target, Timestamp, ZnodePath};
 
-/// What can be done about one holder.
+/// The remedies for one holder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HolderRemedies {
@@ -19,12 +19,12 @@ pub struct HolderRemedies {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Remedy {
-    /// What can be done.
+    /// The kind of remedy.
     #[serde(rename = "deed")]
     pub kind: RemedyKind,
     /// Whether it can be done.
     pub offered: bool,
-    /// What it does and requires, or why it cannot be done.
+    /// Its effect and requirements, or the reason why it is unavailable.
     pub why: String,
     /// Why it cannot be done, for programs.
     pub code: Option<RefusalCode>,

@@ -21,7 +21,7 @@ struct Subscription {
     current: Option<(RevisionId, Content)>,
 }
 
-/// What a frame means for the client.
+/// The result of processing a frame.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Received {
     /// The content of a subscription has changed.

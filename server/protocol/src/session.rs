@@ -12,7 +12,7 @@ use crate::{SessionId, Timestamp, ZnodePath};
 pub struct Session {
     /// Its id.
     pub session: SessionId,
-    /// What the servers report about its client.
+    /// Client details from the servers.
     #[serde(rename = "peer")]
     pub client_info: ClientInfo,
     /// The name under which it contends, if its library stores one.
@@ -29,7 +29,7 @@ pub struct Session {
     pub since: Timestamp,
 }
 
-/// What the servers report about the client of a session. `None` for what no server reported.
+/// The client of a session. A field is `None` if no server reported it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientInfo {
@@ -56,7 +56,7 @@ pub struct SessionSource {
     pub server: String,
     /// How it answered.
     pub by: SourceKind,
-    /// What it did not report and how to allow that, as a sentence.
+    /// Names the missing details and the setting that enables them.
     pub problem: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! What a page of the site subscribes to ([`View`]), and what it shows ([`Content`]).
+//! A page of the site subscribes to a [`View`] and shows its [`Content`].
 
 use serde::{Deserialize, Serialize};
 
@@ -66,7 +66,7 @@ pub enum View {
         /// The id of the session.
         session: SessionId,
     },
-    /// Who waits for whom.
+    /// The wait graph.
     Waits,
     /// The findings, the worst first.
     Findings {
@@ -126,7 +126,7 @@ impl View {
 
     /// The same view with another limit, if it has one.
     #[must_use]
-    pub fn with_limit(mut self, most: u32) -> Self {
+    pub fn with_limit(mut self, max_rows: u32) -> Self {
         match &mut self {
             Self::Locks { limit, .. }
             | Self::Queues { limit, .. }
@@ -134,7 +134,7 @@ impl View {
             | Self::Children(ChildRange { limit, .. })
             | Self::Sessions { limit, .. }
             | Self::Findings { limit, .. }
-            | Self::Journal { limit, .. } => *limit = most,
+            | Self::Journal { limit, .. } => *limit = max_rows,
             Self::Status
             | Self::Overview
             | Self::Lock { .. }
@@ -146,7 +146,7 @@ impl View {
     }
 }
 
-/// What a view shows of one revision.
+/// The content of a view at one revision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Content {
@@ -275,10 +275,10 @@ pub struct LockDetail {
     pub waiters: Vec<Member>,
     /// How it was recognised, as a sentence.
     pub because: String,
-    /// What can be done about the first 20 holders, sorted by path.
+    /// Remedies for the first 20 holders, sorted by path.
     #[serde(rename = "ladders")]
     pub remedies: Vec<HolderRemedies>,
-    /// What unblocks the lock if it is blocked for a known reason.
+    /// Remedies for known causes of a stuck lock.
     pub cures: Vec<Remedy>,
 }
 

@@ -137,7 +137,7 @@ impl ChildSort {
     /// More children are always sorted by name.
     pub const MAX_CHILDREN: u32 = 10_000;
 
-    /// What children are sorted by, in ascending order. Those with equal keys are sorted by name.
+    /// The ascending sort key. Children with equal keys are sorted by name.
     pub fn key(
         self,
         name: &str,

@@ -199,9 +199,9 @@ fn content() -> impl Strategy<Value = Content> {
         rows(holder_remedies(), |holder| holder.path.to_string(), |a, b| a.path.cmp(&b.path)),
         proptest::collection::vec(remedy(), 0..2),
     )
-        .prop_map(|(lock, holders, waiters, ladders, cures)| {
+        .prop_map(|(lock, holders, waiters, remedies, cures)| {
             let because = String::new();
-            Content::Lock(LockDetail { lock, holders, waiters, because, remedies: ladders, cures })
+            Content::Lock(LockDetail { lock, holders, waiters, because, remedies, cures })
         });
     let sorts = prop_oneof![Just(QueueSort::Oldest), Just(QueueSort::Depth), Just(QueueSort::Path)];
     let queues = sorts.prop_flat_map(|sort| {

@@ -1,4 +1,4 @@
-//! Executes plans. Only this module, `transaction` and `commit_marker` write to ZooKeeper.
+//! Executes plans. Only this module, `acl`, `transaction` and `commit_marker` write to ZooKeeper.
 //!
 //! Right before the transaction, a session of its own reads the planned znodes again and fails if they have changed. ZooKeeper can
 //! check data versions in a transaction, but not czxids or owners. Where these matter, the plan contains `Pin` and `Touch` steps.

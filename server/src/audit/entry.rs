@@ -15,7 +15,7 @@ use crate::auth::Principal;
 use crate::clock;
 use crate::secret::random_id;
 
-/// Who did something, as the log shows it.
+/// The user or process that caused an entry.
 #[derive(Debug, Clone)]
 pub struct Author {
     name: String,
@@ -166,7 +166,7 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
     })
 }
 
-/// The number and hash of the newest entry, also if it is already archived.
+/// The number and hash of the newest entry, even if it is already archived.
 pub(super) fn last_entry(connection: &Connection) -> rusqlite::Result<(u64, Hash)> {
     let read = |sql| {
         let pair = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));

@@ -90,12 +90,12 @@ impl Store {
             self.write_failures.inc();
             return Err(self.database_error("write")(error));
         }
-        // The lock is still held, so that the newest entry is the last in `audit.head`.
+        // Keep the lock, so that `audit.head` is written in order.
         let AuditEntry { seq, audit_id, hash, .. } = &entry;
         tracing::info!(audit_id, seq, hash, "audit");
         let head = self.folder.join(HEAD_FILE);
         if let Err(error) = write_atomic_unsynced(&head, format!("{seq} {hash}\n").as_bytes()) {
-            tracing::warn!(error = %error_chain(&error), "the newest entry of the audit log is not in `audit.head`");
+            tracing::warn!(error = %error_chain(&error), "cannot update `audit.head`");
         }
         Ok(())
     }

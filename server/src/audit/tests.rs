@@ -224,7 +224,7 @@ async fn entry_hash_covers_every_column() {
             let copy = tempfile::tempdir().unwrap();
             std::fs::copy(folder.path().join(store::FILE), copy.path().join(store::FILE)).unwrap();
             let connection = rusqlite::Connection::open(copy.path().join(store::FILE)).unwrap();
-            // Another value of the same type, also if the column was NULL.
+            // Another value of the same type, even if the column was NULL.
             let other = match column {
                 "seq" => "seq + 10",
                 "at" | "czxid" | "version" | "session" => &format!("coalesce({column}, 6) + 1"),

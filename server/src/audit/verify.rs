@@ -91,7 +91,7 @@ struct LastEntry {
     hash: Hash,
 }
 
-/// What is wrong with the entry after the last valid one.
+/// Describes the first invalid entry.
 struct Defect(String);
 
 impl From<rusqlite::Error> for Defect {

@@ -15,7 +15,7 @@ pub struct Approvals {
     requests: LeaseStore<String, ApprovalBody>,
 }
 
-/// What a person asks approval for.
+/// The subject of a request for approval.
 #[derive(Debug, Clone, Copy)]
 pub struct ApprovalRequest<'a> {
     pub cluster: &'a str,

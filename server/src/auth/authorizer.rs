@@ -29,7 +29,7 @@ pub struct Authorizer {
     rate_limiter: RateLimiter,
 }
 
-/// What a user gives to satisfy the [`Requirements`] of an action.
+/// The user's input to satisfy the [`Requirements`] of an action.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Justification<'a> {
     pub reason: &'a str,

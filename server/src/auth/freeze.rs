@@ -58,7 +58,7 @@ impl FreezeSwitch {
         self.change_count.load(Ordering::Relaxed)
     }
 
-    /// Freezes all actions, or lifts the freeze if `by` is none. A freeze is in force even if the file cannot be written. It is not lifted if
+    /// Freezes all actions, or lifts the freeze if `by` is `None`. A freeze is in force even if the file cannot be written. It is not lifted if
     /// the file cannot be deleted.
     pub fn set(&self, by: Option<String>, reason: &str) -> Result<(), FileError> {
         let mut frozen = self.frozen.lock();

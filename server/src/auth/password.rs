@@ -141,7 +141,7 @@ impl Verifier {
         })
     }
 
-    /// `phc` is none for an unknown user.
+    /// `phc` is `None` for an unknown user.
     pub async fn verify(&self, phc: Option<&Phc>, password: Zeroizing<String>) -> Result<bool, Busy> {
         if self.waiting.fetch_add(1, Ordering::Relaxed) >= Self::MAX_WAITING {
             self.waiting.fetch_sub(1, Ordering::Relaxed);

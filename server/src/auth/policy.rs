@@ -34,7 +34,7 @@ pub struct Rule {
     pub applies_to: BTreeSet<Permission>,
 }
 
-/// What an action needs in addition to its permission.
+/// The conditions for an action in addition to its permission.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Requirements {
     pub reason: bool,

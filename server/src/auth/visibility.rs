@@ -259,8 +259,8 @@ impl VisibleRevision {
     }
 
     /// How the lock at a path was recognised.
-    pub fn lock_because(&self, path: &ZnodePath) -> String {
-        views::lock_because(&self.revision, path)
+    pub fn lock_detection_reason(&self, path: &ZnodePath) -> String {
+        views::lock_detection_reason(&self.revision, path)
     }
 
     pub fn remedies(&self, lock: &ZnodePath) -> (Vec<HolderRemedies>, Vec<Remedy>) {
@@ -286,8 +286,8 @@ impl VisibleRevision {
     }
 
     /// How the queue at a path was recognised.
-    pub fn queue_because(&self, path: &ZnodePath) -> String {
-        views::queue_because(&self.revision, path)
+    pub fn queue_detection_reason(&self, path: &ZnodePath) -> String {
+        views::queue_detection_reason(&self.revision, path)
     }
 
     /// The items of a queue that follow the one called `after`, or the first ones.
@@ -334,7 +334,7 @@ impl VisibleRevision {
         zooscope_model::search(tree, query, after, limit, clock::now(), is_time_up, read_data)
     }
 
-    /// What a declaration would recognise.
+    /// The locks and queues that a declaration would recognise.
     pub fn trial(&self, declared: Declared, toml: String) -> Result<RecipeTrial, DeclaredError> {
         views::trial(&self.revision, declared, toml)
     }

@@ -53,7 +53,7 @@ pub(super) async fn execute(
     }
 }
 
-/// What the caller may do at a path.
+/// The caller's permissions at a path.
 pub(super) async fn permissions(
     context: ClusterContext,
     Query(PathQuery { path: text }): Query<PathQuery>,

@@ -1,4 +1,4 @@
-//! What was recorded: the period, the changes of locks, and who held and awaited each lock.
+//! The recorded past: its period, the changes of locks, and their timelines.
 
 use axum::Json;
 use schemars::JsonSchema;
@@ -43,7 +43,7 @@ pub(super) struct TimelineQuery {
     limit: Option<u32>,
 }
 
-/// Who held and awaited a lock, by default in the last hour.
+/// The holders and waiters of a lock, by default in the last hour.
 pub(super) async fn lock(
     cluster: VisibleCluster,
     Query(TimelineQuery { path, from, to, limit }): Query<TimelineQuery>,

@@ -101,7 +101,7 @@ pub(super) async fn get(
     let lock = revision.lock(&path, usize::MAX).ok_or_else(no_lock)?;
     let (remedies, cures) = revision.remedies(&path);
     Ok(Json(LockBody {
-        because: Some(revision.lock_because(&path)),
+        because: Some(revision.lock_detection_reason(&path)),
         remedies: Some(remedies),
         cures: Some(cures),
         ..LockBody::at(lock, at.unwrap_or_else(clock::now))

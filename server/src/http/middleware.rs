@@ -1,4 +1,4 @@
-//! What happens to every request before its handler: check where it comes from, identify the caller, and add security headers to the
+//! Runs around every handler. It checks the origin of the request, identifies the caller, and adds security headers to the
 //! response.
 
 use std::net::{IpAddr, SocketAddr};

@@ -38,7 +38,7 @@ pub(super) async fn get(
     let path = parse_path(&text)?;
     let revision = cluster.revision();
     let queue = revision.queue(&path).ok_or_else(|| no_queue(&path))?;
-    let because = Some(revision.queue_because(&path));
+    let because = Some(revision.queue_detection_reason(&path));
     Ok(Json(QueueBody { because, ..QueueBody::at(queue, clock::now()) }))
 }
 

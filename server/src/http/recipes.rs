@@ -33,7 +33,7 @@ fn recipes_body(app: &App, principal: &Principal) -> RecipesBody {
     RecipesBody { known: built_in_recipes(), declared, kept }
 }
 
-/// What a declaration would recognise now. Nothing is saved.
+/// The locks and queues that a declaration would recognise now. Nothing is saved.
 pub(super) async fn try_out(
     context: ClusterContext,
     Body(declaration): Body<Declaration>,

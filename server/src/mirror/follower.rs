@@ -409,7 +409,7 @@ fn spawn_watch_task(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) -> Ab
                     }
                     dirty.mark(path);
                 }
-                // Events are lost while the connection is.
+                // Events are lost while disconnected.
                 WatchEvent::Connection => dirty.set_incomplete(),
                 WatchEvent::Unreadable(path) => {
                     tracing::warn!(path, "ignored an event with an invalid path");

@@ -283,14 +283,14 @@ pub(super) async fn scan(
     }
 }
 
-/// What a scan does with the result of a read.
+/// The place of a read's result in the tree.
 #[derive(Debug, Clone, Copy)]
 enum ReadPurpose {
     Data(TreeSlot),
     Children(OpenDirectory),
 }
 
-/// What a scan has yet to read. Known znodes come before further listings, so that only a few directories are open at once.
+/// Known znodes come before further listings, so that only a few directories are open at once.
 #[derive(Debug, Default)]
 struct PendingReads {
     znodes: VecDeque<TreeSlot>,

@@ -31,7 +31,7 @@ pub struct EarlierValue {
 }
 
 impl EarlierValue {
-    /// What a value takes in addition to its path and data, rounded up.
+    /// The memory of a value in addition to its path and data, rounded up.
     const OVERHEAD_BYTES: usize = 256;
 
     fn bytes(&self, path: &ZnodePath) -> usize {

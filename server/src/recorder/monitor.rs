@@ -38,7 +38,7 @@ pub struct Monitor {
     alerts: Arc<Alerts>,
     /// Whether the console can show earlier moments.
     has_history: bool,
-    /// What may be saved.
+    /// Redacts findings before they are saved.
     saved: Visibility,
     database: SummaryDatabase,
     incidents: Mutex<Incidents>,

@@ -12,11 +12,11 @@ use super::file::SCHEMA_VERSION;
 use crate::config::History;
 use crate::storage::open_read_only;
 
-/// Left free for the audit log, without which there are no actions.
+/// Left free for the audit log, because actions fail if it cannot be written.
 const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
 
 /// The extension of files that cannot be read.
-const DAMAGED: &str = "damaged";
+const DAMAGED_EXTENSION: &str = "damaged";
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
@@ -36,7 +36,7 @@ pub(super) struct RecordedFile {
     pub(super) path: PathBuf,
     pub(super) since: Timestamp,
     pub(super) until: Timestamp,
-    /// Why it does not continue the file before it.
+    /// The cause of the gap before this file.
     pub(super) cause: Option<String>,
     /// The gaps within its period.
     pub(super) gaps: Vec<RecordingGap>,
@@ -51,7 +51,7 @@ impl Periods {
             Err(error) => {
                 tracing::warn!(path = %path.display(), %error, "a file of the recording cannot be read");
                 if is_damage(&error) {
-                    std::fs::rename(&path, path.with_extension(DAMAGED)).ok();
+                    std::fs::rename(&path, path.with_extension(DAMAGED_EXTENSION)).ok();
                 }
                 None
             }
@@ -59,7 +59,7 @@ impl Periods {
         Self { files: paths.filter(|path| path.exists()).filter_map(load).collect(), ..Self::default() }
     }
 
-    /// The path of a new file. Its number is the highest, also if the files before it cannot be read.
+    /// The path of a new file. Its number is the highest, even if the files before it cannot be read.
     pub(super) fn next_path(&self, folder: &Path) -> PathBuf {
         let last = self.files.last().map(|file| number(&file.path));
         let last = last.max(numbers(folder).pop_last()).unwrap_or_default();
@@ -129,9 +129,9 @@ pub(super) fn remove_files(folder: &Path) {
     numbers(folder).into_iter().for_each(|number| remove_file(&file_path(folder, number)));
 }
 
-/// Deletes a file with its journal, also if it is damaged.
+/// Deletes a file with its journal, even if it is damaged.
 pub(super) fn remove_file(path: &Path) {
-    for extension in ["db", "db-wal", "db-shm", DAMAGED] {
+    for extension in ["db", "db-wal", "db-shm", DAMAGED_EXTENSION] {
         std::fs::remove_file(path.with_extension(extension)).ok();
     }
 }
@@ -170,7 +170,7 @@ fn file_path(folder: &Path, number: u32) -> PathBuf {
     folder.join(format!("{number:06}.db"))
 }
 
-/// 0 if the name is no number.
+/// 0 if the name is not a number.
 fn number(path: &Path) -> u32 {
     path.file_stem().and_then(|stem| stem.to_str()?.parse().ok()).unwrap_or_default()
 }

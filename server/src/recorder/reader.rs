@@ -34,7 +34,6 @@ pub enum Direction {
     Previous,
 }
 
-/// What existed at a time.
 pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<RecordedMoment> {
     let mut file = open_read_only(file)?;
     let file = file.transaction()?;
@@ -89,7 +88,7 @@ pub(super) fn nearest_change(
         Direction::Next => (">", "ASC"),
         Direction::Previous => ("<", "DESC"),
     };
-    // What was copied from the file before joined earlier.
+    // Contenders that were copied from the previous file joined earlier.
     let is_contender = "lock IS NOT NULL AND (?2 IS NULL OR lock = (SELECT id FROM value WHERE value = ?2))";
     let sql = format!(
         "SELECT value, name, at FROM (
@@ -114,7 +113,7 @@ pub(super) fn nearest_change(
     }
 }
 
-/// What does not depend on single znodes.
+/// Reads the records that don't belong to a single znode.
 fn read_common(file: &Connection, at: Timestamp) -> rusqlite::Result<RecordedMoment> {
     let sql = "SELECT recipes FROM declaration WHERE since <= ? ORDER BY since DESC LIMIT 1";
     let recipes: Option<String> = file.query_row(sql, [at.0], |row| row.get(0)).optional()?;

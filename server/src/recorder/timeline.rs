@@ -1,4 +1,4 @@
-//! Who held and awaited a lock over a time. The records come from one file after the other.
+//! Builds the timeline of a lock from consecutive recording files.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -70,7 +70,7 @@ struct Recording {
     first_size: i64,
     revision: Arc<Revision>,
     queues: HashMap<ZnodePath, Queue>,
-    /// What ended in this second, and in the one before.
+    /// The znodes that were deleted in this second and in the one before.
     ended: [Vec<EndedZnode>; 2],
 }
 

@@ -1,4 +1,4 @@
-//! What a server reports about sessions, in one form for the AdminServer and the four-letter words.
+//! A server's answers about sessions, in one form for the AdminServer and the four-letter words.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv6Addr, SocketAddr};

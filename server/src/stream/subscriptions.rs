@@ -24,7 +24,7 @@ pub(super) trait ViewSource {
 #[derive(Debug)]
 pub(super) enum Update {
     Snapshot { id: SubscriptionId, revision: RevisionId, view: Arc<SharedView> },
-    Delta { id: SubscriptionId, from: RevisionId, to: RevisionId, delta: Arc<Encoded<Delta>> },
+    Delta { id: SubscriptionId, from: RevisionId, to: RevisionId, delta: Arc<EncodedValue<Delta>> },
 }
 
 /// A view of the past. It never changes, so it is sent once.
@@ -49,7 +49,7 @@ struct Subscription {
     at: Option<Timestamp>,
     /// Whether a view of the past must be sent.
     is_due: bool,
-    /// What was last sent of a view of the present.
+    /// The last content that was sent. `None` for a view of the past.
     sent: Option<(RevisionId, Arc<SharedView>)>,
 }
 
@@ -215,26 +215,26 @@ impl ViewCache {
 /// The content of a view. Its delta and its encodings are computed when the first browser needs them.
 #[derive(Debug)]
 pub(super) struct SharedView {
-    content: Encoded<Content>,
+    content: EncodedValue<Content>,
     /// The content before this one, which most browsers have.
     previous: Weak<Self>,
     /// The difference to `previous`.
-    delta: OnceLock<Option<Arc<Encoded<Delta>>>>,
+    delta: OnceLock<Option<Arc<EncodedValue<Delta>>>>,
 }
 
 impl SharedView {
     pub(super) fn new(content: Content, previous: Option<&Arc<Self>>) -> Arc<Self> {
         let previous = previous.map(Arc::downgrade).unwrap_or_default();
-        Arc::new(Self { content: Encoded::new(content), previous, delta: OnceLock::new() })
+        Arc::new(Self { content: EncodedValue::new(content), previous, delta: OnceLock::new() })
     }
 
     /// Returns `None` if nothing has changed.
-    fn delta_since(self: &Arc<Self>, sent: &Arc<Self>) -> Option<Arc<Encoded<Delta>>> {
+    fn delta_since(self: &Arc<Self>, sent: &Arc<Self>) -> Option<Arc<EncodedValue<Delta>>> {
         if Arc::ptr_eq(self, sent) {
             return None;
         }
         let delta =
-            || Delta::between(&sent.content.value, &self.content.value).map(Encoded::new).map(Arc::new);
+            || Delta::between(&sent.content.value, &self.content.value).map(EncodedValue::new).map(Arc::new);
         let is_previous = std::ptr::eq(self.previous.as_ptr(), Arc::as_ptr(sent));
         if is_previous { self.delta.get_or_init(delta).clone() } else { delta() }
     }
@@ -242,12 +242,12 @@ impl SharedView {
 
 /// A value that is encoded once for each codec.
 #[derive(Debug)]
-pub(super) struct Encoded<T> {
+pub(super) struct EncodedValue<T> {
     value: T,
     messages: [OnceLock<Message>; Codec::ALL.len()],
 }
 
-impl<T: Serialize> Encoded<T> {
+impl<T: Serialize> EncodedValue<T> {
     fn new(value: T) -> Self {
         Self { value, messages: Default::default() }
     }

@@ -182,16 +182,16 @@ pub(super) async fn large_tree(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<R
     Ok(rows)
 }
 
-/// A row whose duration may be at most `most` times the reference.
+/// A row whose duration may be at most `max_ratio` times the reference.
 fn duration_row(
     what: String,
     measured: Duration,
     reference: Duration,
-    most: f64,
+    max_ratio: f64,
     text: fn(Duration) -> String,
 ) -> Row {
     let ratio = measured.as_secs_f64() / reference.as_secs_f64();
-    Row::new(what, text(measured), format!("at most {most}"), ratio <= most)
+    Row::new(what, text(measured), format!("at most {max_ratio}"), ratio <= max_ratio)
         .with_reference(text(reference), Some(ratio))
 }
 

@@ -12,13 +12,13 @@ const MIN_DECREASE_KIB: u64 = 1_024;
 /// them.
 pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64> {
     let end = Instant::now() + limit;
-    let mut least = console.resident_kib()?;
+    let mut lowest = console.resident_kib()?;
     let mut since = Instant::now();
     while since.elapsed() < STABLE_TIME && Instant::now() < end {
         tokio::time::sleep(Duration::from_millis(200)).await;
         let now = console.resident_kib()?;
-        if now + MIN_DECREASE_KIB < least {
-            (least, since) = (now, Instant::now());
+        if now + MIN_DECREASE_KIB < lowest {
+            (lowest, since) = (now, Instant::now());
         }
     }
     console.resident_kib().map(|kib| kib * 1_024)

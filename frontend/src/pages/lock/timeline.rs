@@ -1,4 +1,4 @@
-//! Who held and awaited a lock over time, as a chart and as a table.
+//! The holders and waiters of a lock over time, as a chart and as a table.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,8 +71,8 @@ fn waited(contender: &RecordedContender) -> String {
 fn held(contender: &RecordedContender) -> String {
     match (contender.acquired, contender.ended) {
         (Some(acquired), Some(ended)) => {
-            let least = if contender.observed { "" } else { "≥ " };
-            format!("{least}{}", format_latency(acquired.millis_until(ended)))
+            let prefix = if contender.observed { "" } else { "≥ " };
+            format!("{prefix}{}", format_latency(acquired.millis_until(ended)))
         }
         (Some(_), None) => "holds".to_owned(),
         (None, _) => UNKNOWN.to_owned(),

@@ -20,7 +20,7 @@ const ADMIN: u32 = 16;
 const PERMISSIONS: [(u32, &str); 5] =
     [(1, "Read"), (2, "Write"), (4, "Create"), (8, "Delete"), (ADMIN, "Administer")];
 
-/// The scheme in the request, twice, and its label.
+/// The options of the field: value, key and label.
 const GRANTEES: [(&str, &str, &str); 5] = [
     ("world", "world", "Anyone"),
     ("password", "password", "User with password"),
@@ -105,7 +105,7 @@ impl EntryFields {
         }
     }
 
-    /// Errors: what is missing. Reactive.
+    /// Fails if a field is empty. Reactive.
     fn entry(self) -> Result<AclEntry, &'static str> {
         let (name, password) = (self.name.get().trim().to_owned(), self.password.get());
         let (scheme, id) = match self.scheme.get() {

@@ -26,7 +26,7 @@ pub(super) struct Editor {
     original: RwSignal<Option<Node>>,
     /// The newest version with all of its data.
     current: Memo<Option<Node>>,
-    /// Who saved the newest version, if it was saved with this console.
+    /// The author of the newest version, if it was saved with this console.
     author: RwSignal<Option<String>>,
     draft: RwSignal<Draft>,
     is_edited: Memo<bool>,

@@ -45,8 +45,11 @@ impl Directories {
     }
 
     /// The directories that contain at least this many left-over directories, each with the number.
-    pub(crate) fn left_over(&self, least: u32) -> impl Iterator<Item = (&ZnodePath, u32)> {
-        self.left_over.iter().filter(move |(_, count)| **count >= least).map(|(path, count)| (path, *count))
+    pub(crate) fn left_over(&self, min_count: u32) -> impl Iterator<Item = (&ZnodePath, u32)> {
+        self.left_over
+            .iter()
+            .filter(move |(_, count)| **count >= min_count)
+            .map(|(path, count)| (path, *count))
     }
 
     fn update_findings(&mut self, path: &ZnodePath, znode: Option<&Znode>) {

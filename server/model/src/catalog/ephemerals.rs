@@ -54,8 +54,8 @@ impl EphemeralIndex {
 
     /// The ephemeral znodes of a session with the time of their creation, the oldest first.
     pub(crate) fn owned_by(&self, session: SessionId) -> impl Iterator<Item = (Timestamp, &ZnodePath)> {
-        let least = (session, Timestamp(i64::MIN), ZnodePath::root());
-        let own = self.znodes.range(least..).take_while(move |(owner, ..)| *owner == session);
+        let lower_bound = (session, Timestamp(i64::MIN), ZnodePath::root());
+        let own = self.znodes.range(lower_bound..).take_while(move |(owner, ..)| *owner == session);
         own.map(|(_, created, path)| (*created, path))
     }
 }

@@ -102,7 +102,7 @@ impl Library {
         }
     }
 
-    /// What the library does with a foreign child that is not first.
+    /// The library's reaction to a foreign child that is not first.
     fn consequence(self) -> (Severity, &'static str) {
         match self {
             Self::Curator(_) | Self::WriteLock | Self::ZooLock => {

@@ -1,4 +1,4 @@
-//! What the servers' watches show about a lock: waiters that never wake, waiters without a znode, and many that wake at once.
+//! Findings from the watches on a lock: waiters that never wake, waiters without a znode, and many that wake at once.
 
 use zooscope_protocol::{Finding, Member, MemberState, SessionId, Severity, ZnodePath};
 
@@ -118,8 +118,10 @@ pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
     const MANY: usize = 20;
     const TOO_MANY: usize = 100;
     for lock in state.watched_locks() {
-        let most = lock.watches.by_path.iter().max_by_key(|(_, sessions)| sessions.len());
-        let Some((path, sessions)) = most.filter(|(_, sessions)| sessions.len() >= MANY) else { continue };
+        let most_watched = lock.watches.by_path.iter().max_by_key(|(_, sessions)| sessions.len());
+        let Some((path, sessions)) = most_watched.filter(|(_, sessions)| sessions.len() >= MANY) else {
+            continue;
+        };
         let severity = if sessions.len() >= TOO_MANY { Severity::Warn } else { Severity::Info };
         let sentence = format!(
             "{} sessions watch {}. When it changes, all of them wake up and send requests at the same time, and almost all have to wait \

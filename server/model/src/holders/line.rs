@@ -17,7 +17,6 @@ pub(super) struct Line<'a> {
     pub(super) waits_for: WaitsFor,
 }
 
-/// What a waiter waits for.
 pub(super) enum WaitsFor {
     Predecessor,
     Znode(Option<ZnodePath>),

@@ -105,7 +105,7 @@ impl<'a> Directory<'a> {
         (foreign > 0).then(|| (foreign, self.foreign_names(kinds).next()))
     }
 
-    /// The names of children that are of none of these kinds, from both ends of the directory and the first of each other kind.
+    /// The names of children of other kinds. Samples both ends of the directory and the first member of each other kind.
     pub(crate) fn foreign_names(&self, kinds: &[MemberKind]) -> impl Iterator<Item = &'a str> {
         const MAX_SCANNED: usize = 256;
         let (declared, own) = (self.declared(), kinds.to_vec());

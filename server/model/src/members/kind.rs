@@ -114,7 +114,7 @@ pub(crate) enum MemberKind {
     DeclaredPriorityItem,
 }
 
-/// What the name of a Curator item contains besides its number.
+/// The name format of a Curator item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ItemNameShape {
     Plain,

@@ -263,7 +263,7 @@ fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
     is_uuid(guid).then_some((MemberKind::AccumuloLock, LockMode::Exclusive))
 }
 
-/// What follows `queue-` in the name of a Curator item: its shape, the sort key before its number, and its number.
+/// Parses the name of a Curator item after `queue-`. Returns its shape, sort key and sequence number.
 fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
     // Curator compares names as texts. The first nine characters of a number or a priority have the same order as texts and as a hexadecimal
     // number.

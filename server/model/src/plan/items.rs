@@ -12,7 +12,7 @@ use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// What happens to an action on an item that a consumer has taken.
+/// The handling of an item that a consumer has taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TakenPolicy {
     Refuse,

@@ -12,7 +12,7 @@ use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
 use crate::state::ClusterState;
 
-/// What is recognised at a directory.
+/// The lock or queue at a directory.
 #[derive(Clone, Copy)]
 pub(super) enum Recognised<'a> {
     Lock(&'a DetectedLock),

@@ -86,7 +86,7 @@ pub(super) fn effects(
     effects
 }
 
-/// Who holds next and who still waits.
+/// The next holders and the remaining waiters.
 fn next_holders(lock: &DetectedLock, waiters: &[Member], released: usize, others: u32) -> Vec<PlanMessage> {
     const MAX_NAMED: usize = 3;
     let Some(first) = waiters.first() else {

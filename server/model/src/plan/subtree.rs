@@ -30,7 +30,7 @@ pub struct TreeLimit {
 }
 
 impl TreeLimit {
-    /// What one transaction deletes. It can be restored in one transaction, too.
+    /// The largest subtree that one transaction deletes or restores.
     pub const TRANSACTION: Self = Self { znodes: 1_000, bytes: 512 * 1024 };
     pub const BULK: Self = Self { znodes: 100_000, bytes: 256 * 1024 * 1024 };
 }

@@ -10,7 +10,7 @@ pub(crate) struct ReleaseRule {
     pub(crate) reaction: &'static str,
     /// The code of the reaction in a plan.
     pub(crate) reaction_code: &'static str,
-    /// What happens when the old holder releases the lock later, as a sentence. Empty if it never does.
+    /// The effect of a late release by the old holder, as a sentence. Empty if it never releases.
     pub(crate) late_release: &'static str,
     /// How a waiter reacts if its znode is deleted, as a sentence. It explains why waiters are never deleted.
     pub(crate) waiter_deleted: &'static str,

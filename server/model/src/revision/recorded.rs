@@ -1,4 +1,4 @@
-//! What a recorder stores of a cluster's locks and sessions, and the revision that it describes later.
+//! Extracts records of locks and sessions from revisions, and rebuilds a revision from such records.
 //!
 //! The znodes around a lock that identified it are not recorded. So the lock is recognised again by the names of its recipe.
 
@@ -53,7 +53,7 @@ pub struct ZnodeChange {
     pub after: Option<RecordedZnode>,
 }
 
-/// What happened to the znodes of locks and sessions from one revision to another.
+/// The changes to the znodes of locks and sessions from one revision to another.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RecordedChanges {
     /// Sorted by path, so that parents come first.
@@ -62,7 +62,7 @@ pub struct RecordedChanges {
     pub acquired: BTreeSet<ZnodePath>,
 }
 
-/// What was recorded of a cluster at one moment.
+/// The records of a cluster at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct RecordedMoment {
     pub declarations: Arc<Declarations>,
@@ -225,7 +225,7 @@ fn changed_entries<'a, T: PartialEq>(
     })
 }
 
-/// What decides which znodes contend for the lock at a path.
+/// The properties that decide which znodes contend for the lock at a path.
 fn recognition(state: &ClusterState, path: &ZnodePath) -> Option<(LockRecipe, HolderRule)> {
     let DetectedLock { recipe, rule, .. } = state.lock(path)?;
     Some((LockRecipe { recipe: recipe.libraries(), confidence: recipe.confidence }, *rule))

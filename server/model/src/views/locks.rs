@@ -13,7 +13,7 @@ use crate::recipes::DetectedLock;
 use crate::revision::Revision;
 
 /// How a lock was recognised, as a sentence. Empty if there is none at the path.
-pub fn lock_because(revision: &Revision, path: &ZnodePath) -> String {
+pub fn lock_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
     revision.lock(path).map(|lock| lock.recipe.because()).unwrap_or_default()
 }
 

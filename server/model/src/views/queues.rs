@@ -12,7 +12,7 @@ use crate::saturating_u32;
 use crate::tree::{Name, Tree, Znode};
 
 /// How a queue was recognised, as a sentence. Empty if there is none at the path.
-pub fn queue_because(revision: &Revision, path: &ZnodePath) -> String {
+pub fn queue_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
     revision.queue(path).map(|queue| queue.recipe.because()).unwrap_or_default()
 }
 

@@ -13,7 +13,7 @@ use crate::saturating_u32;
 pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     let query = query.to_lowercase();
     let sessions = revision.catalog.ephemerals.sessions().map(|id| summary(revision, id));
-    // What a session holds costs more, so without a query it is looked up only for those that are shown.
+    // Looking up a session's locks is expensive. Without a query, only the visible rows need them.
     let mut rows: Vec<Session> = if query.is_empty() {
         sessions.collect()
     } else {

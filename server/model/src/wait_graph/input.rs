@@ -46,7 +46,7 @@ pub(super) struct LockSession {
     pub(super) waits: Vec<(usize, usize)>,
 }
 
-/// One session of a deadlock, with the transactions that created the znodes with which it holds and waits.
+/// One session of a deadlock, with the czxids of its holder and waiter znodes.
 pub(crate) type DeadlockLink = (SessionId, Zxid, Zxid);
 
 impl WaitInput {
@@ -62,7 +62,7 @@ impl WaitInput {
             let mut waiters: Vec<Contender> = Vec::new();
             let mut indexes: BTreeMap<ZnodePath, usize> = BTreeMap::new();
             for member in lock.rule.waiters(&directory, MAX_CONTENDERS) {
-                // Most wait for the one right before them.
+                // Most waiters wait for their predecessor.
                 let last = waiters.last().map(|last| &last.path);
                 let waits_for = match &member.waits_for {
                     Some(watched) if last == Some(watched) => Some(waiters.len() - 1),

@@ -155,7 +155,7 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         foreign.sentence.contains("w-99999999999") && foreign.sentence.contains("`members`"),
         "{foreign:?}"
     );
-    let because = views::lock_because(&revision, &locks[0]);
+    let because = views::lock_detection_reason(&revision, &locks[0]);
     assert!(because.starts_with("The configuration declares it as `orders`: "), "{because}");
     let idle = views::lock(&revision, &locks[1], 10).unwrap();
     assert_eq!((idle.held_by, idle.blocked), (0, 0));

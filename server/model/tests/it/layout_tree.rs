@@ -71,7 +71,7 @@ impl LayoutTree {
         assert_eq!(lock.path.as_str(), path);
         assert_eq!(lock.recipe.to_string(), recipe);
         assert_eq!((lock.confidence, describe_members(&lock).as_str()), (confidence, members));
-        assert!(views::lock_because(&self.0, &lock.path).ends_with('.'));
+        assert!(views::lock_detection_reason(&self.0, &lock.path).ends_with('.'));
         assert_eq!(lock.findings.iter().filter(|finding| finding.code == "foreign_child").count(), 0);
         if let Some(holder) = lock.holders.first() {
             let planned = plan(&self.0, "demo", &Action::Release(Target::from(holder)));
@@ -99,7 +99,7 @@ impl LayoutTree {
         let queue = views::queue(&self.0, &path_found).unwrap();
         assert_eq!((path_found.as_str(), queue.recipe.to_string().as_str()), (path, recipe));
         assert_eq!((queue.confidence, queue.depth as usize), (confidence, depth));
-        assert!(views::queue_because(&self.0, &path_found).ends_with('.'));
+        assert!(views::queue_detection_reason(&self.0, &path_found).ends_with('.'));
         assert_eq!(queue.findings, []);
         let items = views::items(&self.0, &path_found, 0, usize::MAX).unwrap();
         assert_eq!(items.len(), depth);

@@ -1,4 +1,4 @@
-//! Findings from the servers' watches, also if a report is older than the tree.
+//! Findings from the servers' watches, even if a report is older than the tree.
 
 use std::sync::Arc;
 

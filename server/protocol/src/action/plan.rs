@@ -8,7 +8,7 @@ use super::{Action, CreateMode, RefusalCode, Target};
 use crate::escape::escape_invisible;
 use crate::{AclEntry, Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
-/// What an action will do. It depends only on the action and the state of the cluster.
+/// The steps and effects of an action. They depend only on the action and the state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Plan {
@@ -21,17 +21,17 @@ pub struct Plan {
     pub subject: ZnodePath,
     /// The operations in their order. Those of one plan are executed in one transaction.
     pub steps: Vec<Step>,
-    /// What must be true. Each guard is checked again right before the execution.
+    /// Preconditions. Each is checked again right before the execution.
     pub guards: Vec<PlanMessage>,
-    /// What can go wrong.
+    /// The risks.
     pub warnings: Vec<PlanMessage>,
-    /// What happens next.
+    /// The expected consequences.
     pub effects: Vec<PlanMessage>,
-    /// What the operator types to confirm.
+    /// The text that the operator types to confirm.
     pub confirm: Confirmation,
     /// The znodes that must exist. Each is read again right before the execution. The requested one is the first.
     pub identities: Vec<ExpectedZnode>,
-    /// What was requested but will not be done. The rest is done.
+    /// Requested znodes that the plan skips.
     #[serde(default)]
     pub excluded: Vec<ExcludedZnode>,
 }
@@ -182,11 +182,11 @@ pub struct PlanMessage {
     pub sentence: String,
 }
 
-/// What the operator types to confirm.
+/// The text that the operator types to confirm.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Confirmation {
-    /// What to type, such as `the name of the lock`.
+    /// A description of the text, such as `the name of the lock`.
     pub what: String,
     /// The expected text, ignoring case.
     pub expected: String,
@@ -206,7 +206,7 @@ pub struct ExpectedZnode {
     pub session: Option<SessionId>,
     /// When it was created.
     pub created: Timestamp,
-    /// Who owns it, from its data, at most 200 characters.
+    /// The owner's name from its data, at most 200 characters.
     pub identity: Option<String>,
 }
 

@@ -33,7 +33,7 @@ struct JobDraft {
     batching: Batching,
     subject: ZnodePath,
     items: Vec<BulkItem>,
-    /// What the items are called.
+    /// The noun for the items in messages.
     unit: &'static str,
     affected_paths: BTreeSet<ZnodePath>,
     refused: Vec<ExcludedZnode>,

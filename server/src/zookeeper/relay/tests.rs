@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::*;
 use crate::zookeeper::{ConnectString, ConnectionState, Session, WatchEvent};
 
-/// What the server sends after the watch is set.
+/// The server's behaviour after the watch is set.
 #[derive(Debug, Clone, Copy)]
 enum Misbehavior {
     /// Announces a reply of this length, and sends zeros as long as they are accepted.
