@@ -44,14 +44,11 @@ impl Redactor {
 
     fn mentions_masked_path(&self, value: &Value) -> bool {
         match value {
-            Value::Object(fields) => fields.iter().any(|(key, value)| match value {
-                Value::String(text)
-                    if matches!(key.as_str(), "path" | "subject" | "from" | "prefix" | "to") =>
-                {
-                    ZnodePath::parse(text).is_ok_and(|path| self.is_masked(&path))
-                }
-                value => self.mentions_masked_path(value),
-            }),
+            Value::String(text) => ZnodePath::parse(text).is_ok_and(|path| self.is_masked(&path)),
+            // Base64 can look like a path.
+            Value::Object(fields) => {
+                fields.iter().any(|(key, value)| key != "data" && self.mentions_masked_path(value))
+            }
             Value::Array(items) => items.iter().any(|item| self.mentions_masked_path(item)),
             _ => false,
         }
@@ -101,5 +98,7 @@ mod tests {
         };
         assert_eq!(redacted("/open/queue/entry-"), (json!("MDEyMzQ1"), json!("MDEyMzQ1")));
         assert_eq!(redacted("/secret/queue/entry-"), (json!(""), json!("")));
+        let plan = json!({"any_new_field": ["/secret/a"], "data": "MDEy"});
+        assert_eq!(redactor.plan(plan)["data"], "");
     }
 }
