@@ -11,8 +11,8 @@ use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
-use serde::Serialize;
 use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::codec::json_name;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{PathPattern, Timestamp};
@@ -164,7 +164,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
 
     let statistics = revision.statistics();
     for ((kind, state), count) in &statistics.locks {
-        let kind = label(kind);
+        let kind = json_name(kind);
         let labels = [("kind", kind.as_str()), ("state", *state)];
         add("locks", "Locks that are contended, held or free", &labels, f64::from(*count));
     }
@@ -181,7 +181,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
         *findings.entry((&finding.code, finding.severity)).or_insert(0_u32) += 1;
     }
     for ((code, severity), count) in findings {
-        let severity = label(&severity);
+        let severity = json_name(&severity);
         let labels = [("code", code.as_str()), ("severity", severity.as_str())];
         add("findings", "Problems of locks, queues and sessions", &labels, f64::from(count));
     }
@@ -211,12 +211,6 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
         let oldest = queue.oldest.map_or(0.0, age);
         add("queue_oldest_seconds", "The age of the oldest item in this queue", &labels, oldest);
     }
-}
-
-/// The name of a value in JSON.
-fn label(value: &impl Serialize) -> String {
-    let name = serde_json::to_value(value).ok();
-    name.as_ref().and_then(|name| name.as_str()).unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Short names for paths, clients, recipes and browsers.
 
-use serde::Serialize;
+pub use zooscope_protocol::codec::json_name;
 use zooscope_protocol::history::RecordedContender;
 use zooscope_protocol::{Member, RecipeNames, SessionId};
 
@@ -31,12 +31,6 @@ pub fn split_name(name: &str) -> (&str, &str) {
         .map(|(at, character)| at + character.len_utf8())
         .filter(|at| *at < name.len());
     name.split_at(word.unwrap_or(from))
-}
-
-/// The name of a value in JSON, for style sheets and tests.
-pub fn json_name(value: &impl Serialize) -> String {
-    let name = serde_json::to_value(value).ok();
-    name.as_ref().and_then(|name| name.as_str()).unwrap_or_default().to_owned()
 }
 
 pub fn short_session(session: SessionId) -> String {

@@ -135,3 +135,22 @@ impl Codec {
         EncodeError { codec: self.subprotocol(), source: Box::new(source) }
     }
 }
+
+/// The name of an enum variant in JSON.
+pub fn json_name(value: &impl Serialize) -> String {
+    let name = serde_json::to_value(value).ok();
+    name.as_ref().and_then(|name| name.as_str()).unwrap_or_default().to_owned()
+}
+
+/// Reads a protobuf varint from the start of `data`.
+pub fn read_varint(data: &mut &[u8]) -> Option<u64> {
+    let mut number = 0_u64;
+    for shift in (0..64).step_by(7) {
+        let byte = *data.split_off_first()?;
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use zooscope_protocol::codec::read_varint;
+
 use crate::format::escape_invisible;
 
 const MAX_FIELD_NUMBER: u64 = (1 << 29) - 1;
@@ -84,18 +86,6 @@ fn read_field<'a>(data: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
         _ => return None,
     };
     Some((tag >> 3, value)).filter(|(number, _)| (1..=MAX_FIELD_NUMBER).contains(number))
-}
-
-fn read_varint(data: &mut &[u8]) -> Option<u64> {
-    let mut number = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let byte = *data.split_off_first()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-    None
 }
 
 #[cfg(test)]

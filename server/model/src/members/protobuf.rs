@@ -1,6 +1,8 @@
 //! Protocol buffers of Hadoop, HBase and Mesos. Without the definition of the message only its texts and small numbers can be
 //! read, which are names, hosts and ports.
 
+use zooscope_protocol::codec::read_varint;
+
 const MAX_VALUES: usize = 8;
 const MAX_DEPTH: usize = 4;
 
@@ -27,13 +29,13 @@ fn message(data: &[u8]) -> &[u8] {
 /// Reads all fields. `None` if data is not a message.
 fn read(mut data: &[u8], found: &mut Vec<String>, depth: usize) -> Option<()> {
     while !data.is_empty() {
-        let tag = varint(&mut data)?;
+        let tag = read_varint(&mut data)?;
         if tag >> 3 == 0 {
             return None;
         }
         match tag & 7 {
             0 => {
-                let number = varint(&mut data)?;
+                let number = read_varint(&mut data)?;
                 // A port; a larger number is a time or random.
                 if number < 1 << 20 {
                     found.push(number.to_string());
@@ -41,7 +43,7 @@ fn read(mut data: &[u8], found: &mut Vec<String>, depth: usize) -> Option<()> {
             }
             1 => data = data.get(8..)?,
             2 => {
-                let length = usize::try_from(varint(&mut data)?).ok()?;
+                let length = usize::try_from(read_varint(&mut data)?).ok()?;
                 let field;
                 (field, data) = data.split_at_checked(length)?;
                 value(field, found, depth);
@@ -62,17 +64,4 @@ fn value(field: &[u8], found: &mut Vec<String>, depth: usize) {
     if depth > 0 && read(field, found, depth - 1).is_none() {
         found.truncate(before);
     }
-}
-
-fn varint(data: &mut &[u8]) -> Option<u64> {
-    let mut number = 0_u64;
-    for at in 0..10 {
-        let (byte, rest) = data.split_first()?;
-        *data = rest;
-        number |= u64::from(byte & 0x7f).checked_shl(7 * at)?;
-        if byte & 0x80 == 0 {
-            return Some(number);
-        }
-    }
-    None
 }
