@@ -1,65 +1,16 @@
-//! Levels and findings: an icon, a word and a colour.
+//! Badges for findings, recipes and environments.
 
 use leptos::prelude::*;
-use zooscope_protocol::{Confidence, Environment, Finding, RecipeNames, Severity, ZnodePath};
+use zooscope_protocol::{Confidence, Environment, Finding, RecipeNames, ZnodePath};
 
-use crate::components::{Icon, dynamic, icon, path_suffix, prose};
+use crate::components::{Icon, dynamic, icon, level_class, level_mark, level_of, path_suffix, prose};
 use crate::format::{Level, json_name};
 use crate::router::{Page, Router};
 use crate::state::ClusterState;
 use crate::text;
 
-pub(crate) fn level_of(severity: Severity) -> Level {
-    match severity {
-        Severity::Info => Level::Watch,
-        Severity::Warn => Level::Warn,
-        Severity::Critical => Level::Critical,
-    }
-}
-
-pub(crate) fn worst_level(findings: &[Finding]) -> Level {
-    findings.iter().map(|finding| level_of(finding.severity)).max().unwrap_or(Level::Ok)
-}
-
-pub(crate) fn level_of_codes(findings: &[Finding], codes: &[&str]) -> Level {
-    let matching = findings.iter().filter(|finding| codes.contains(&finding.code.as_str()));
-    matching.map(|finding| level_of(finding.severity)).max().unwrap_or(Level::Ok)
-}
-
-/// The class, the name and the icon of a level.
-fn level_parts(level: Level) -> (&'static str, &'static str, Option<Icon>) {
-    match level {
-        Level::Ok => ("ok", "ok", None),
-        Level::Watch => ("watch", "watch", Some(Icon::WATCH)),
-        Level::Warn => ("warn", "warning", Some(Icon::WARN)),
-        Level::Critical => ("critical", "critical", Some(Icon::CRITICAL)),
-    }
-}
-
-pub(crate) fn level_class(level: Level) -> &'static str {
-    level_parts(level).0
-}
-
-/// Empty for `Level::Ok`.
-pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
-    let (class, name, symbol) = level_parts(level);
-    symbol.map(|symbol| {
-        view! {
-            <span class=format!("mark {class}") title=name>
-                {icon(symbol)}
-                <span class="hidden-label">{name}</span>
-            </span>
-        }
-    })
-}
-
 pub(crate) fn error_message(sentence: &str) -> impl IntoView + use<> {
     view! { <p class="form-error">{level_mark(Level::Warn)} <span>{prose(sentence)}</span></p> }
-}
-
-pub(crate) fn level_word(level: Level) -> impl IntoView + use<> {
-    let (class, name, symbol) = level_parts(level);
-    view! { <span class=format!("word {class}")>{symbol.map(icon)} {name}</span> }
 }
 
 pub(crate) fn finding_list(findings: &[Finding]) -> impl IntoView + use<> {

@@ -23,9 +23,9 @@ pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
 
 /// The last segment, truncated at the start.
 pub(crate) fn path_suffix(path: &str) -> String {
-    const MOST: usize = 40;
+    const MAX_CHARS: usize = 40;
     let name = path.rsplit('/').next().filter(|name| !name.is_empty()).unwrap_or(path);
-    match name.char_indices().rev().nth(MOST - 1) {
+    match name.char_indices().rev().nth(MAX_CHARS - 1) {
         Some((at, _)) if at > 0 => format!("…{}", &name[at..]),
         _ => name.to_owned(),
     }

@@ -9,11 +9,11 @@ use zooscope_protocol::api::{AuditEntry, AuditPage};
 
 use crate::api::ApiError;
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, error_state, icon, level_class,
-    level_mark, local_and_utc, path_text, segmented_control, skeleton, slice_rows, virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, error_state, icon, local_and_utc,
+    path_text, segmented_control, skeleton, slice_rows, virtual_rows,
 };
-use crate::format::{Level, escape_invisible, format_timestamp};
-use crate::pages::audit_entry::audit_entry_page;
+use crate::format::{escape_invisible, format_timestamp};
+use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
 use crate::router::{Page, Router, encode};
 use crate::state::{Stream, utc_offset_minutes};
@@ -323,21 +323,6 @@ fn day_start(day: &str, days_later: u32) -> Option<String> {
 fn has_several_clusters() -> bool {
     let live = expect_context::<Stream>();
     live.server.read_untracked().as_ref().is_some_and(|server| server.clusters.len() > 1)
-}
-
-pub(crate) fn outcome_level(entry: &AuditEntry) -> Level {
-    match entry.outcome.as_deref() {
-        Some("done" | "refused") => Level::Ok,
-        Some("unknown") => Level::Warn,
-        _ => Level::Watch,
-    }
-}
-
-pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
-    let level = outcome_level(entry);
-    view! {
-        <span class=format!("word {}", level_class(level))>{level_mark(level)} {text::outcome_word(entry)}</span>
-    }
 }
 
 fn row(log: RwSignal<AuditLog>, seq: u64, index: Signal<usize>, selected: Memo<Option<String>>) -> AnyView {

@@ -10,11 +10,10 @@ use zooscope_protocol::{Action, Plan, ZnodePath};
 
 use crate::api::ApiError;
 use crate::components::{
-    CopyButton, dynamic, error_state, guarded_button, local_and_utc, path_links, plan_details, prose,
-    section, skeleton,
+    CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc, path_links,
+    plan_details, prose, section, skeleton,
 };
-use crate::format::{ZnodeData, escape_invisible, format_size, format_timestamp};
-use crate::pages::audit::outcome_badge;
+use crate::format::{Level, ZnodeData, escape_invisible, format_size, format_timestamp};
 use crate::pages::list::detail_head;
 use crate::pages::node::{access_list, data_view};
 use crate::router::{Page, Router};
@@ -216,5 +215,20 @@ fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
             <span class="hash mono quiet" title=hash.clone()>{hash.clone()}</span>
             <CopyButton value=hash what="hash"/>
         </li>
+    }
+}
+
+fn outcome_level(entry: &AuditEntry) -> Level {
+    match entry.outcome.as_deref() {
+        Some("done" | "refused") => Level::Ok,
+        Some("unknown") => Level::Warn,
+        _ => Level::Watch,
+    }
+}
+
+pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
+    let level = outcome_level(entry);
+    view! {
+        <span class=format!("word {}", level_class(level))>{level_mark(level)} {text::outcome_word(entry)}</span>
     }
 }

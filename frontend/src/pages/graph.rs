@@ -9,8 +9,7 @@ use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitGraph, WaitNode};
 
 use crate::components::{Icon, dynamic, icon, keyed_rows, latest, track_drag};
-use crate::format::short_session;
-use crate::pages::waits::node_name;
+use crate::format::{identity_name, short_session};
 use crate::router::Router;
 use crate::text;
 use crate::wait_graph::{
@@ -428,4 +427,11 @@ fn handle_wheel(graph: GraphView, event: &web_sys::WheelEvent) {
 fn handle_drag(graph: GraphView, event: &web_sys::PointerEvent) {
     let pan_zoom = graph.pan_zoom.get_untracked();
     track_drag(event, graph.dragged, move |distance| graph.pan_zoom.set(pan_zoom.panned(distance)));
+}
+
+/// Its own name, the client address or the end of the session ID.
+pub(crate) fn node_name(node: &WaitNode) -> String {
+    identity_name(node.identity.as_deref())
+        .or_else(|| node.client.clone())
+        .unwrap_or_else(|| short_session(node.session))
 }

@@ -22,14 +22,17 @@ use crate::components::{
 use crate::format::{format_number, format_size, format_timestamp};
 use crate::pages::events;
 use crate::pages::node::editor::{Editor, edit_button, editor_section};
-use crate::pages::tree::{children_table, znode_menu_button};
 use crate::router::{Page, Router};
 use crate::state::{use_view, utc_offset_minutes};
 use crate::{api, text};
 
 /// The stream reports changes. The full data and the ACL are then fetched.
 #[component]
-pub(crate) fn NodePanel(path: String) -> impl IntoView {
+pub(crate) fn NodePanel(
+    path: String,
+    menu_button: AnyView,
+    children_table: fn(ZnodePath) -> AnyView,
+) -> impl IntoView {
     let router = expect_context::<Router>();
     let Ok(znode) = ZnodePath::parse(&path) else {
         return error_state("Znode not found", "There is no page at this address.");
@@ -85,7 +88,7 @@ pub(crate) fn NodePanel(path: String) -> impl IntoView {
             <h1 class="path-title">{path_links(&path)}</h1>
             <span class="spacer"></span>
             {dynamic(export)}
-            {znode_menu_button(&path)}
+            {menu_button}
         </header>
         <div class="body" data-testid="node-panel">
             {command_line_copies(&path)}

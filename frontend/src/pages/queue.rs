@@ -29,7 +29,6 @@ use crate::pages::queue::bulk_bar::{FILTER_KEY, bulk_bar, filter_text, item_matc
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::{item_menu, menu_button};
 use crate::pages::queue_age_level;
-use crate::pages::queues::format_optional_count;
 use crate::router::{Page, Router};
 use crate::state::{Stream, use_view};
 use crate::{api, text};
@@ -426,4 +425,8 @@ pub(crate) fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + us
             <dd class="mono"><a class="link" href=entry>{letter.audit_id.clone()}</a></dd>
         </dl>
     }
+}
+
+pub(crate) fn format_optional_count(number: Option<u32>) -> String {
+    number.map_or_else(|| UNKNOWN.to_owned(), |number| format_number(u64::from(number)))
 }

@@ -9,9 +9,9 @@ use crate::components::{
     Icon, dynamic, elapsed_with_level, highlighted, level_mark, nothing_detected, path_text, sparkline,
     text_of, worst_level,
 };
-use crate::format::{Level, UNKNOWN, format_number, format_rate, recipe_summary};
+use crate::format::{Level, format_number, format_rate, recipe_summary};
 use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
-use crate::pages::queue::queue_page;
+use crate::pages::queue::{format_optional_count, queue_page};
 use crate::pages::queue_age_level;
 use crate::router::Page;
 use crate::text;
@@ -81,8 +81,4 @@ pub(crate) fn Queues() -> impl IntoView {
         empty_state: || nothing_detected(Icon::QUEUE, "No queues found", text::NO_QUEUES_BODY),
     };
     list_page(list, data, sort_options, ().into_any(), queue_page)
-}
-
-pub(crate) fn format_optional_count(number: Option<u32>) -> String {
-    number.map_or_else(|| UNKNOWN.to_owned(), |number| format_number(u64::from(number)))
 }

@@ -2,17 +2,17 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::view::{LockMembership, SessionDetail};
-use zooscope_protocol::{Session, SessionId, View, ZnodePath};
+use zooscope_protocol::{Session, SessionId, SessionSource, SourceKind, View, ZnodePath};
 
 use crate::components::{
     CopyButton, Icon, dynamic, elapsed, empty_state, error_state, evict_button, figure, icon, keyed_rows,
-    latest, loading_state, path_text, release_position, section, session_expiry, show_more, text_of,
+    latest, level_mark, loading_state, path_text, release_position, section, session_expiry, show_more,
+    text_of,
 };
-use crate::format::{UNKNOWN, format_duration, format_number};
+use crate::format::{Level, UNKNOWN, format_duration, format_number, identity_name};
 use crate::pages::list::detail_head;
-use crate::pages::sessions::{data_sources, session_identity};
 use crate::router::{Page, Router};
-use crate::state::use_view;
+use crate::state::{Stream, use_view};
 use crate::text;
 
 const INITIAL_ZNODES: usize = 20;
@@ -185,4 +185,45 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
     let hint = move || (count() > 0).then_some("Deleted when the session ends.");
     let list = view! { <ul class="lines">{keyed_rows(shown, move |path, _| row(path))}</ul> {dynamic(rest)} };
     section("Ephemeral znodes", view! { <span class="quiet">{dynamic(hint)}</span> }, list)
+}
+
+pub(crate) fn session_identity(session: &Session) -> String {
+    identity_name(session.identity.as_deref()).unwrap_or_else(|| UNKNOWN.to_owned())
+}
+
+pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
+    if sources.is_empty() {
+        let is_past = expect_context::<Stream>().clock.moment.with(Option::is_some);
+        let text = if is_past { text::CLIENTS_RECORDED } else { "No server has been queried yet." };
+        return view! { <p class="sources quiet" data-testid="sources">{text}</p> }.into_any();
+    }
+    let source_view = |source: &SessionSource| {
+        let has_no_data = source.by == SourceKind::Nothing;
+        view! {
+            <span class="source">
+                <span class="mono">{source.server.clone()}</span> " "
+                <span class="quiet">{text::source_name(source.by)}</span>
+                {(source.problem.is_some() || has_no_data).then(|| level_mark(Level::Watch))}
+            </span>
+        }
+    };
+    // Servers often lack the same permission.
+    let mut problems: Vec<&str> = sources.iter().filter_map(|source| source.problem.as_deref()).collect();
+    problems.dedup();
+    let problem = |sentence: &str| {
+        view! {
+            <li class="problem">
+                {level_mark(Level::Watch)} <span class="grow">{sentence.to_owned()}</span>
+                <CopyButton value=sentence.to_owned() what="message"/>
+            </li>
+        }
+    };
+    let problems: Vec<_> = problems.into_iter().map(problem).collect();
+    view! {
+        <div class="sources" data-testid="sources">
+            <p class="dots">{sources.iter().map(source_view).collect_view()}</p>
+            {(!problems.is_empty()).then(|| view! { <ul class="problems">{problems}</ul> })}
+        </div>
+    }
+    .into_any()
 }

@@ -2,16 +2,13 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::view::SessionList;
-use zooscope_protocol::{Session, SessionSource, SourceKind, View, ZnodePath};
+use zooscope_protocol::{Session, View, ZnodePath};
 
-use crate::components::{
-    CopyButton, Icon, dynamic, empty_state, highlighted, level_mark, path_text, session_expiry, text_of,
-};
-use crate::format::{Level, UNKNOWN, format_number, identity_name};
+use crate::components::{Icon, dynamic, empty_state, highlighted, path_text, session_expiry, text_of};
+use crate::format::{UNKNOWN, format_number};
 use crate::pages::list::{Column, List, Row, list_page, use_list};
-use crate::pages::session::session_page;
+use crate::pages::session::{data_sources, session_identity, session_page};
 use crate::router::Page;
-use crate::state::Stream;
 use crate::text;
 
 const COLUMNS: &[Column<Row<Session>>] = &[
@@ -118,45 +115,4 @@ fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> 
 
 fn or_unknown(value: Option<&String>) -> String {
     value.cloned().unwrap_or_else(|| UNKNOWN.to_owned())
-}
-
-pub(crate) fn session_identity(session: &Session) -> String {
-    identity_name(session.identity.as_deref()).unwrap_or_else(|| UNKNOWN.to_owned())
-}
-
-pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
-    if sources.is_empty() {
-        let is_past = expect_context::<Stream>().clock.moment.with(Option::is_some);
-        let text = if is_past { text::CLIENTS_RECORDED } else { "No server has been queried yet." };
-        return view! { <p class="sources quiet" data-testid="sources">{text}</p> }.into_any();
-    }
-    let source_view = |source: &SessionSource| {
-        let has_no_data = source.by == SourceKind::Nothing;
-        view! {
-            <span class="source">
-                <span class="mono">{source.server.clone()}</span> " "
-                <span class="quiet">{text::source_name(source.by)}</span>
-                {(source.problem.is_some() || has_no_data).then(|| level_mark(Level::Watch))}
-            </span>
-        }
-    };
-    // Servers often lack the same permission.
-    let mut problems: Vec<&str> = sources.iter().filter_map(|source| source.problem.as_deref()).collect();
-    problems.dedup();
-    let problem = |sentence: &str| {
-        view! {
-            <li class="problem">
-                {level_mark(Level::Watch)} <span class="grow">{sentence.to_owned()}</span>
-                <CopyButton value=sentence.to_owned() what="message"/>
-            </li>
-        }
-    };
-    let problems: Vec<_> = problems.into_iter().map(problem).collect();
-    view! {
-        <div class="sources" data-testid="sources">
-            <p class="dots">{sources.iter().map(source_view).collect_view()}</p>
-            {(!problems.is_empty()).then(|| view! { <ul class="problems">{problems}</ul> })}
-        </div>
-    }
-    .into_any()
 }

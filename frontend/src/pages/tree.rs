@@ -12,10 +12,9 @@ use zooscope_protocol::znode::ChildSort;
 
 use self::create::create_dialog;
 use self::directories::{Listing, OpenDirectories};
-use self::menu::menu_dialog;
-pub(crate) use self::menu::znode_menu_button;
+use self::menu::{menu_dialog, znode_menu_button};
 use self::row::{focus_row, tree_row};
-pub(crate) use self::table::children_table;
+use self::table::children_table;
 use crate::components::{
     FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, icon, loading_state_of, virtual_rows,
 };
@@ -98,7 +97,9 @@ pub(crate) fn Tree() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let ready = Memo::new(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
     let panel = move || match selected.get() {
-        Some(path) => view! { <NodePanel path/> }.into_any(),
+        Some(path) => {
+            view! { <NodePanel menu_button=znode_menu_button(&path) path children_table/> }.into_any()
+        }
         None => empty_state(Icon::TREE, "No znode selected", text::CHOOSE_BODY),
     };
     let dialog = move || match dialogs.0.get()? {

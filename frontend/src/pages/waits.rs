@@ -1,14 +1,14 @@
 //! Sessions that wait for each other: deadlocks, the graph and a table.
 
 use leptos::prelude::*;
-use zooscope_protocol::view::{WaitEdge, WaitGraph, WaitNode};
+use zooscope_protocol::view::{WaitEdge, WaitGraph};
 use zooscope_protocol::{SessionId, View};
 
 use crate::components::{
     Icon, ListHandle, ListKind, dynamic, elapsed, empty_state, latest, loading_state, path_text, rows_box,
     slice_rows, virtual_rows,
 };
-use crate::format::{format_number, identity_name, short_session};
+use crate::format::format_number;
 use crate::pages::deadlocks::{deadlock_list, session_cell};
 use crate::pages::graph;
 use crate::pages::list::row_attributes;
@@ -71,13 +71,6 @@ fn WaitOverview(selected: Memo<Option<String>>) -> impl IntoView {
     }
 }
 
-/// Its own name, the client address or the end of the session ID.
-pub(crate) fn node_name(node: &WaitNode) -> String {
-    identity_name(node.identity.as_deref())
-        .or_else(|| node.client.clone())
-        .unwrap_or_else(|| short_session(node.session))
-}
-
 type EdgeKey = (SessionId, SessionId, String);
 
 fn key_of(edge: &WaitEdge) -> EdgeKey {
@@ -122,7 +115,7 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
     let edge = latest(move || waits.read().edges.iter().find(|edge| key_of(edge) == key).cloned());
     let name = move |session: SessionId| {
         let identity = Memo::new(move |_| {
-            waits.read().sessions.iter().find(|node| node.session == session).map(node_name)
+            waits.read().sessions.iter().find(|node| node.session == session).map(graph::node_name)
         });
         move || session_cell(session, identity.get().as_deref())
     };

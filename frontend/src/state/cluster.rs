@@ -4,6 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, View};
 
 use crate::connection_status::ConnectionStatus;
+use crate::state::stream::ClusterUnavailable;
 use crate::state::{ConnectionState, CurrentUser, History, Stream, use_view};
 use crate::text;
 
@@ -43,6 +44,7 @@ impl ClusterState {
                     | ConnectionStatus::Failed(_)
             )
         });
+        provide_context(ClusterUnavailable(unavailable));
         Self { status, info, unavailable, disabled_reason }
     }
 

@@ -25,7 +25,7 @@ use zooscope_protocol::{
 
 use crate::connection_status::reconnect_delay_ms;
 use crate::router::{encode, site_url};
-use crate::state::{Clock, ClusterState, browser_time_ms};
+use crate::state::{Clock, browser_time_ms};
 
 const SUBPROTOCOL: &str = "zooscope.v1";
 /// The server sends a heartbeat every second. After this silence the connection is considered dead.
@@ -372,6 +372,10 @@ pub(crate) struct ViewHandle {
     unavailable: Option<Memo<bool>>,
 }
 
+/// The context that tells views whether the first scan is still missing.
+#[derive(Clone, Copy)]
+pub(super) struct ClusterUnavailable(pub(super) Memo<bool>);
+
 /// The recorded past has locks, queues and sessions. Other views always show the present.
 fn has_past(view: &View) -> bool {
     !matches!(view, View::Status | View::Children(_) | View::Node { .. } | View::Journal { .. })
@@ -381,7 +385,7 @@ fn has_past(view: &View) -> bool {
 /// changes, the old content stays visible until the new content arrives.
 pub(crate) fn use_view(view: impl Fn() -> Option<(String, View)> + Send + Sync + 'static) -> ViewHandle {
     let stream = expect_context::<Stream>();
-    let unavailable = use_context::<ClusterState>().map(|cluster| cluster.unavailable);
+    let unavailable = use_context().map(|ClusterUnavailable(unavailable)| unavailable);
     let handle =
         ViewHandle { stream, shown_id: RwSignal::new(None), requested_id: RwSignal::new(None), unavailable };
     let wanted = Memo::new(move |_| {
