@@ -9,7 +9,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 use zooscope_protocol::action::{Confirmation, ExcludedZnode, ExpectedZnode};
 use zooscope_protocol::{
-    Action, Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath,
+    AclEntry, Action, Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath, Zxid,
 };
 
 use crate::state::ClusterState;
@@ -37,12 +37,26 @@ mod znodes;
 
 pub(crate) use cure::cures;
 pub use holder::unchecked_locks;
-pub use restore::{Restoration, SavedZnode};
+pub use restore::Restoration;
 pub use returning_item::{is_item_away, is_item_free};
 pub use set_acl::acl_tree;
 pub use subtree::{CheckedTree, TreeLimit, deletable_tree};
 
 use items::TakenPolicy;
+
+/// A znode as it was before an action, as far as a plan needs it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SavedZnode {
+    pub path: ZnodePath,
+    pub czxid: Zxid,
+    pub version: i32,
+    /// Of its data, in hexadecimal.
+    pub sha256: String,
+    /// Of its data, in bytes.
+    pub size: u32,
+    pub acl_version: i32,
+    pub acl: Vec<AclEntry>,
+}
 
 pub fn plan(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
     Ok(draft(state, cluster, action, TakenPolicy::Refuse)?.finish(cluster, action))

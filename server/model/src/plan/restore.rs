@@ -4,29 +4,13 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::action::Confirmation;
-use zooscope_protocol::{
-    AclEntry, Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath, Zxid,
-};
+use zooscope_protocol::{Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::items::{check_allowed, queue_with_items};
 use super::protection::check_change;
-use super::{Draft, expected_znode, identity_guards, not_allowed, nothing_kept, set_acl, target};
+use super::{Draft, SavedZnode, expected_znode, identity_guards, not_allowed, nothing_kept, set_acl, target};
 use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;
-
-/// A znode as it was before an action, as far as a plan needs it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SavedZnode {
-    pub path: ZnodePath,
-    pub czxid: Zxid,
-    pub version: i32,
-    /// Of its data, in hexadecimal.
-    pub sha256: String,
-    /// Of its data, in bytes.
-    pub size: u32,
-    pub acl_version: i32,
-    pub acl: Vec<AclEntry>,
-}
 
 /// How an action is undone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

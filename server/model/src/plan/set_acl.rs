@@ -7,9 +7,10 @@ use zooscope_protocol::action::{Confirmation, ExcludedZnode, SetAcl};
 use zooscope_protocol::{AclEntry, PlanMessage, Refusal, RefusalCode, Step, Target};
 
 use super::protection::check_change;
-use super::restore::SavedZnode;
 use super::subtree::{CheckedTree, recipe_warnings};
-use super::{Draft, bad_request, current_znode, expected_znode, identity_guards, not_allowed, nothing_kept};
+use super::{
+    Draft, SavedZnode, bad_request, current_znode, expected_znode, identity_guards, not_allowed, nothing_kept,
+};
 use crate::state::ClusterState;
 
 const READ: u32 = 1;
