@@ -88,8 +88,8 @@ impl Throttle {
     const BYTES_BETWEEN_PROBES: usize = 1024 * 1024;
     /// How many requests may be sent without pauses after an idle time.
     const BURST_REQUESTS: f64 = 4.0;
-    /// The time between the first two counts, and between later ones.
-    const COUNT_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(250));
+    /// The time between two counts starts at the first value and doubles up to the second.
+    const COUNT_INTERVALS: (Duration, Duration) = (Duration::from_millis(40), Duration::from_millis(250));
     /// With fewer requests of other clients per second, the limits don't apply. A thousand idle sessions send as many heartbeats.
     const MAX_OTHER_REQUESTS: f64 = 100.0;
 
@@ -139,8 +139,9 @@ impl Throttle {
     /// Learns from the count; `None` if it is unknown.
     pub(super) fn counted(&mut self, now: Instant, count: Option<i64>) {
         let Some(count) = count else { return self.stop_counting() };
-        let (first, later) = Self::COUNT_INTERVALS;
-        self.count_due = Some(now + if self.counted.is_none() { first } else { later });
+        let (min, max) = Self::COUNT_INTERVALS;
+        let doubled = self.counted.map_or(min, |(at, _)| now.saturating_duration_since(at) * 2);
+        self.count_due = Some(now + doubled.clamp(min, max));
         self.is_only_client = self.counted.replace((now, count)).is_some_and(|(at, before)| {
             let seconds = now.saturating_duration_since(at).as_secs_f64();
             (count.wrapping_sub(before) as f64) < Self::MAX_OTHER_REQUESTS * seconds
@@ -288,6 +289,16 @@ mod tests {
         assert!(is_unlimited_after(600, Some(1_128)), "own requests may be counted a little late");
         assert!(!is_unlimited_after(850, None));
         assert!(!throttle.needs_count(start + SECOND * 10));
+    }
+
+    #[test]
+    fn time_between_counts_doubles_up_to_a_limit() {
+        let (mut now, mut throttle) = (Instant::now(), Throttle::new(LIMITS));
+        for millis in [40, 80, 160, 250, 250] {
+            throttle.counted(now, Some(0));
+            now += Duration::from_millis(millis);
+            assert_eq!(throttle.count_due, Some(now));
+        }
     }
 
     #[test]
