@@ -133,7 +133,7 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<(), Failure> {
     match command {
-        Command::Serve(flags) => block_on(serve(Config::load(&flags)?))?,
+        Command::Serve(flags) => block_on(serve(Config::load(&flags)?, announce))?,
         Command::Demo(flags) => block_on(run_demo(flags))?,
         Command::Client(command) => run_client(command)?,
         Command::DemoClients { zookeeper } => block_on(run_demo_clients(zookeeper))?,
@@ -267,14 +267,14 @@ fn run_client(command: cli::Command) -> Result<(), Failure> {
     result
 }
 
-async fn serve(config: Config) -> Result<(), zooscope::Error> {
+async fn serve(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result<(), zooscope::Error> {
     // Without a handler, the process would end when a file reaches the size limit. With it, the write fails.
     let _file_size = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()));
     tokio::spawn(purge_free_memory());
-    zooscope::run(config, announce).await
+    zooscope::run(config, ready).await
 }
 
-/// mimalloc returns free memory to the system only while it frees a page, and an idle console frees none.
+/// mimalloc 3 returns free memory to the system only while it frees a page, and an idle console frees none.
 async fn purge_free_memory() {
     /// An allocation of this size gets a page of its own.
     const PAGE_BYTES: usize = 1024 * 1024;
@@ -349,7 +349,7 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
                 println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");
                 println!("  The clients log what they do to {}\n", log_path.display());
             };
-            zooscope::run(config, ready).await.map_err(Into::into)
+            serve(config, ready).await.map_err(Into::into)
         }
         Err(error) => Err(error.into()),
     };

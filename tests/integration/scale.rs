@@ -33,9 +33,9 @@ async fn memory_is_freed_when_tree_shrinks() {
     seeded.delete_all_but(10).await;
     // Includes the directories, their parent, the root and ZooKeeper's own znodes.
     memory::wait_for_znodes(&console, 60 * 10 + 60 + 1 + 4, LIMIT).await;
-    eventually("a third of the memory is freed", LIMIT, async || {
+    eventually("half of the memory is freed", LIMIT, async || {
         let now = console.resident_kib().unwrap_or_default();
-        if now <= full - full.saturating_sub(empty) / 3 { Ok(()) } else { Err((empty, full, now)) }
+        if now <= full - full.saturating_sub(empty) / 2 { Ok(()) } else { Err((empty, full, now)) }
     })
     .await;
 }
