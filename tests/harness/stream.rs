@@ -125,7 +125,7 @@ impl StreamClient {
         let received = self.replica.receive(frame);
         match &received {
             Received::Other(ServerFrame::Heartbeat { at, .. }) => {
-                self.send(&ClientFrame::Pong { at: *at }).await
+                self.send(&ClientFrame::Pong { at: *at }).await;
             }
             Received::Resubscribe(frame) => self.send(&frame.clone()).await,
             _ => {}

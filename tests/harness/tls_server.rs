@@ -116,23 +116,23 @@ impl TlsServer {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
         let acceptor = TlsAcceptor::from(Arc::new(authority.server_config(certificate)));
-        let heard = Arc::new(Mutex::new(Vec::new()));
+        let received = Arc::new(Mutex::new(Vec::new()));
         let stop = CancellationToken::new();
-        let (hearing, stopping, target) = (heard.clone(), stop.clone(), target.to_owned());
+        let (log, cancel, target) = (received.clone(), stop.clone(), target.to_owned());
         tokio::spawn(async move {
-            while let Some(Ok((stream, _))) = stopping.run_until_cancelled(listener.accept()).await {
-                let (acceptor, hearing, target) = (acceptor.clone(), hearing.clone(), target.clone());
-                let stopping = stopping.clone();
-                let carrying = async move {
+            while let Some(Ok((stream, _))) = cancel.run_until_cancelled(listener.accept()).await {
+                let (acceptor, log, target) = (acceptor.clone(), log.clone(), target.clone());
+                let cancel = cancel.clone();
+                let forward = async move {
                     let Ok(stream) = acceptor.accept(stream).await else { return };
                     let Ok(server) = TcpStream::connect(&target).await else { return };
                     let (mut from_client, mut to_client) = tokio::io::split(stream);
                     let (mut from_server, mut to_server) = server.into_split();
                     let up = async {
-                        let mut piece = vec![0; 64 * 1024];
-                        while let Ok(length @ 1..) = from_client.read(&mut piece).await {
-                            hearing.lock().extend(&piece[..length]);
-                            if to_server.write_all(&piece[..length]).await.is_err() {
+                        let mut buffer = vec![0; 64 * 1024];
+                        while let Ok(length @ 1..) = from_client.read(&mut buffer).await {
+                            log.lock().extend(&buffer[..length]);
+                            if to_server.write_all(&buffer[..length]).await.is_err() {
                                 break;
                             }
                         }
@@ -142,10 +142,10 @@ impl TlsServer {
                         _ = tokio::io::copy(&mut from_server, &mut to_client) => {}
                     }
                 };
-                tokio::spawn(async move { stopping.run_until_cancelled(carrying).await });
+                tokio::spawn(async move { cancel.run_until_cancelled(forward).await });
             }
         });
-        Self { address, received: heard, stop }
+        Self { address, received, stop }
     }
 
     pub fn port(&self) -> u16 {

@@ -14,7 +14,7 @@ use zooscope_protocol::{
     Stat, Step, Target, Timestamp, ZnodePath, Zxid,
 };
 
-use crate::properties::{apply, change};
+use crate::properties::{apply, assert_counts_match_members, change};
 use crate::recorded::{Recorded, info};
 use crate::restricted::ByName;
 
@@ -499,17 +499,7 @@ proptest! {
         let mut tree = Tree::default();
         changes.iter().for_each(|change| apply(&mut tree, change));
         let revision = revision(tree, declarations);
-        for path in views::lock_paths(&revision, "", LockSort::Path) {
-            let lock = views::lock(&revision, &path, usize::MAX).unwrap();
-            prop_assert_eq!(lock.held_by as usize, lock.holders.len(), "holders of {}", &path);
-            prop_assert_eq!(lock.blocked as usize, lock.waiters.len(), "waiters of {}", &path);
-        }
-        for path in views::queue_paths(&revision, "", QueueSort::Path) {
-            let queue = views::queue(&revision, &path).unwrap();
-            let items = views::items(&revision, &path, 0, usize::MAX).unwrap();
-            prop_assert_eq!(queue.depth as usize, items.len(), "items of {}", &path);
-            prop_assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()), "{}", &path);
-        }
+        assert_counts_match_members(&revision);
         for declaration in revision.declarations().iter() {
             let trial = views::trial(&revision, Declared::new(declaration.clone()).unwrap(), String::new()).unwrap();
             prop_assert!(trial.recognised <= trial.paths);

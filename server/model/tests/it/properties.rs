@@ -218,6 +218,20 @@ pub(crate) fn assert_totals(znode: &Znode) {
     assert_eq!((znode.descendants(), znode.subtree_bytes()), (descendants, bytes));
 }
 
+pub(crate) fn assert_counts_match_members(revision: &Revision) {
+    for path in views::lock_paths(revision, "", LockSort::Path) {
+        let lock = views::lock(revision, &path, usize::MAX).unwrap();
+        assert_eq!(lock.held_by as usize, lock.holders.len(), "holders of {path}");
+        assert_eq!(lock.blocked as usize, lock.waiters.len(), "waiters of {path}");
+    }
+    for path in views::queue_paths(revision, "", QueueSort::Path) {
+        let queue = views::queue(revision, &path).unwrap();
+        let items = views::items(revision, &path, 0, usize::MAX).unwrap();
+        assert_eq!(queue.depth as usize, items.len(), "items of {path}");
+        assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()), "{path}");
+    }
+}
+
 pub(crate) fn views(path: &ZnodePath) -> Vec<View> {
     let query = String::new;
     vec![
@@ -372,17 +386,7 @@ proptest! {
         for view in views(&at).iter().chain(&views(&at.parent().unwrap())) {
             view_content(&revision, view);
         }
-        for path in views::lock_paths(&revision, "", LockSort::Path) {
-            let lock = views::lock(&revision, &path, usize::MAX).unwrap();
-            prop_assert_eq!(lock.held_by as usize, lock.holders.len(), "holders of {}", &path);
-            prop_assert_eq!(lock.blocked as usize, lock.waiters.len(), "waiters of {}", &path);
-        }
-        for path in views::queue_paths(&revision, "", QueueSort::Path) {
-            let queue = views::queue(&revision, &path).unwrap();
-            let items = views::items(&revision, &path, 0, usize::MAX).unwrap();
-            prop_assert_eq!(queue.depth as usize, items.len(), "items of {}", &path);
-            prop_assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()), "{}", &path);
-        }
+        assert_counts_match_members(&revision);
         let ephemeral = tree.walk().filter(|(_, znode)| znode.stat().owner().is_some()).count();
         let sessions = views::sessions(&revision, "", usize::MAX);
         let owned: u32 = sessions.rows.iter().map(|session| session.ephemerals).sum();
