@@ -209,10 +209,6 @@ impl Recipe {
     };
 
     fn detect(&self, directory: &Directory<'_>) -> Option<Detected> {
-        let name = directory.path.name();
-        if !self.directory.is_empty() && !self.directory.contains(&name) {
-            return None;
-        }
         let applies = match &self.makes {
             Makes::Lock(_, rule) => rule.applies_to(directory),
             Makes::Queue(_, layout) => layout.applies_to(directory),
@@ -302,7 +298,11 @@ pub(crate) fn detect(directory: &Directory<'_>) -> Option<Detected> {
     if is_part(directory) {
         return None;
     }
-    RECIPES.iter().find_map(|recipe| recipe.detect(directory))
+    let name = directory.path.name();
+    RECIPES
+        .iter()
+        .filter(|recipe| recipe.directory.is_empty() || recipe.directory.contains(&name))
+        .find_map(|recipe| recipe.detect(directory))
 }
 
 /// Whether a directory is an inner part of a lock or a queue, which is recognised at the outer directory.

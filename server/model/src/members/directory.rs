@@ -30,8 +30,9 @@ pub(crate) struct Directory<'a> {
 
 impl<'a> Directory<'a> {
     pub(crate) fn at(tree: &'a Tree, member_indexes: &'a MemberIndexes, path: &'a ZnodePath) -> Option<Self> {
+        let znode = tree.get(path)?;
         let member_index = member_indexes.get(path).map(Arc::as_ref);
-        Some(Self { tree, member_indexes, path, znode: tree.get(path)?, member_index })
+        Some(Self { tree, member_indexes, path, znode, member_index })
     }
 
     pub(crate) fn declared(&self) -> Option<&'a Arc<Declared>> {
