@@ -34,9 +34,10 @@ test "$(systemctl is-active zooscope)" = inactive
 test -s /var/lib/zooscope/audit.db
 END
 # SYS_ADMIN lets systemd apply the sandbox of the unit. No other services start.
+# By default podman copies /tmp and /run into the container, and fails if another test deletes a file meanwhile.
 podman run --detach --name server --network host --systemd always --cap-add SYS_ADMIN -v "$PWD:/source" --workdir /source \
   --tmpfs /etc/systemd/system:notmpcopyup --tmpfs /lib/systemd/system/sysinit.target.wants:notmpcopyup \
-  --rootfs /:O /lib/systemd/systemd --unit=sysinit.target
+  --tmpfs /tmp:notmpcopyup,mode=1777 --tmpfs /run:notmpcopyup --rootfs /:O /lib/systemd/systemd --unit=sysinit.target
 trap 'podman exec server journalctl --no-pager -n 20 -u zooscope; podman rm --force --time 0 server' EXIT
 within 60 podman exec server systemctl start basic.target
 # Container images use this file to stop packages from starting services.
