@@ -58,7 +58,6 @@ pub enum Action {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SessionTarget {
-    /// The id of the session.
     pub session: SessionId,
 }
 
@@ -67,7 +66,6 @@ pub struct SessionTarget {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Target {
-    /// Its path.
     pub path: ZnodePath,
     /// The transaction that created it, which tells it from a later znode of the same name.
     pub czxid: Zxid,
@@ -95,7 +93,6 @@ pub enum Outcome {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExecutionResult {
-    /// The outcome.
     pub outcome: Outcome,
     /// Why it was refused.
     pub refusal: Option<Refusal>,

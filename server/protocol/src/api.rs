@@ -40,7 +40,6 @@ pub struct Problem {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterBody {
-    /// The cluster.
     #[serde(flatten)]
     pub info: ClusterInfo,
     /// How long ago ZooKeeper last answered. `None` if it never did.
@@ -55,7 +54,6 @@ pub struct Page<T> {
     pub revision: RevisionId,
     /// The number of all matching rows.
     pub total: u64,
-    /// The rows of this page.
     pub items: Vec<T>,
     /// The value of `after` for the next page. `None` on the last page.
     pub next: Option<String>,
@@ -65,7 +63,6 @@ pub struct Page<T> {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChildrenBody {
-    /// The page.
     #[serde(flatten)]
     pub page: Page<Child>,
     /// The order of the children. It is by name if more than [`ChildSort::MAX_CHILDREN`] match.
@@ -76,7 +73,6 @@ pub struct ChildrenBody {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockBody {
-    /// The lock.
     #[serde(flatten)]
     pub lock: Lock,
     /// How long the first holder has held it, in milliseconds.
@@ -99,7 +95,6 @@ pub struct LockBody {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueBody {
-    /// The queue.
     #[serde(flatten)]
     pub queue: Queue,
     /// The age of the oldest item in milliseconds.
@@ -113,7 +108,6 @@ pub struct QueueBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientSessionBody {
-    /// Its id.
     pub session: SessionId,
     /// Client details from the servers.
     #[serde(flatten)]
@@ -135,7 +129,6 @@ pub struct ClientSessionBody {
 /// The answer to `GET /clusters/C/sessions/at`.
 pub type ClientSessionDetail = SessionDetail<ClientSessionBody>;
 
-/// All recipes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecipesBody {
@@ -163,7 +156,6 @@ pub struct ZnodeValue {
     pub complete: bool,
 }
 
-/// A page of the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JournalPage {
@@ -199,7 +191,6 @@ pub type PlanBody = PlanWithRequirements<Plan>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{P}WithRequirements"))]
 pub struct PlanWithRequirements<P> {
-    /// The plan.
     #[serde(flatten)]
     pub plan: P,
     /// The requirements for its execution.
@@ -235,14 +226,12 @@ pub struct Requirements {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PermissionsBody {
-    /// The path.
     pub path: ZnodePath,
     /// All permissions, whether granted or not.
     #[serde(rename = "deeds")]
     pub permissions: Vec<PermissionBody>,
 }
 
-/// One permission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PermissionBody {
@@ -273,9 +262,7 @@ pub struct FreezeBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ApprovalBody {
-    /// Its id.
     pub id: String,
-    /// The cluster.
     pub cluster: String,
     /// The plan that was requested.
     pub plan: Plan,
@@ -318,7 +305,6 @@ pub enum ApprovalState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ApprovalRequired {
-    /// The request.
     pub approval: ApprovalBody,
 }
 
@@ -339,9 +325,7 @@ pub struct ApprovalDecision {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LoginRequest {
-    /// The user name.
     pub user: String,
-    /// The password.
     pub password: String,
 }
 
@@ -350,7 +334,6 @@ pub struct LoginRequest {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct StepUpRequest {
-    /// The password.
     pub password: String,
 }
 
@@ -370,7 +353,6 @@ pub struct LoginMethod {
 pub struct UserBody {
     /// The display name. `loopback` if the console has no authentication.
     pub name: String,
-    /// The role.
     pub role: Role,
     /// The unique name, which never changes.
     pub subject: String,

@@ -89,7 +89,6 @@ pub enum AuditPhase {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditPage {
-    /// The lines.
     pub items: Vec<AuditEntry>,
     /// The value of `after` for older lines. `None` on the last page.
     pub next: Option<u64>,
@@ -99,7 +98,6 @@ pub struct AuditPage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditAction {
-    /// Its id.
     pub audit_id: String,
     /// Its lines, the oldest first.
     pub lines: Vec<AuditEntry>,
@@ -112,7 +110,6 @@ pub struct AuditAction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditSnapshot {
-    /// Its path.
     pub path: ZnodePath,
     /// Its data, which may be truncated. Empty if it is masked.
     pub data: Bytes,
@@ -122,7 +119,6 @@ pub struct AuditSnapshot {
     pub masked: bool,
     /// Its ACL without hashes of passwords.
     pub acl: Vec<AclEntry>,
-    /// Its stat.
     pub stat: Stat,
 }
 

@@ -54,7 +54,6 @@ pub enum SignInError {
 }
 
 impl SignInError {
-    /// All of them.
     pub const ALL: [Self; 6] =
         [Self::Unreachable, Self::Busy, Self::UnknownAttempt, Self::Refused, Self::NoRole, Self::Ended];
 

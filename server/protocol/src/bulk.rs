@@ -46,7 +46,6 @@ pub enum BulkAction {
     DeadLetter {},
     /// Return dead letters to their queues.
     Replay {},
-    /// Delete them.
     Delete {},
     /// Replace the ACLs of a subtree.
     SetAcl {
@@ -88,7 +87,6 @@ pub struct SelectedItems {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueFilter {
-    /// The queue.
     pub queue: ZnodePath,
     /// A text in the item's name, its preview, or the reason of a dead letter, ignoring case. By default all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,7 +132,6 @@ pub struct BulkPlan {
     pub refused: Vec<ExcludedZnode>,
     /// The number of items that are left out.
     pub refused_count: u32,
-    /// The risks.
     pub warnings: Vec<PlanMessage>,
     /// The expected consequences.
     pub effects: Vec<PlanMessage>,
@@ -157,7 +154,6 @@ pub struct BulkProgress {
     pub subject: ZnodePath,
     /// The user who started it. `None` if it is only planned.
     pub who: Option<String>,
-    /// Its state.
     pub state: BulkState,
     /// Why it stopped early, as a sentence.
     pub because: Option<String>,
@@ -167,7 +163,6 @@ pub struct BulkProgress {
     pub done: u32,
     /// The number of items that were skipped, because they had changed, or were deleted or taken.
     pub changed: u32,
-    /// How many failed.
     pub failed: u32,
     /// The number of items with an unknown outcome. The audit log will show it.
     pub unknown: u32,
@@ -175,7 +170,6 @@ pub struct BulkProgress {
     pub left: u32,
     /// When it started.
     pub began: Option<Timestamp>,
-    /// When it ended.
     pub ended: Option<Timestamp>,
     /// A page of the results, in the order of their processing.
     pub results: Vec<BulkResult>,
@@ -190,7 +184,6 @@ pub struct BulkProgress {
 pub enum BulkState {
     /// It is planned but not started.
     Planned,
-    /// It is running.
     Running,
     /// It will stop after the current transaction.
     Stopping,
@@ -208,7 +201,6 @@ pub enum BulkState {
 pub struct BulkResult {
     /// The item.
     pub path: ZnodePath,
-    /// The result.
     pub outcome: BulkOutcome,
     /// The reason, for programs.
     pub code: Option<RefusalCode>,
@@ -225,7 +217,6 @@ pub struct BulkResult {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BulkOutcome {
-    /// Done.
     Done,
     /// Skipped, because it had changed.
     Changed,
@@ -273,7 +264,6 @@ impl BulkAction {
 }
 
 impl BulkProgress {
-    /// Whether it has ended.
     pub fn is_finished(&self) -> bool {
         matches!(self.state, BulkState::Stopped | BulkState::Broken | BulkState::Done)
     }

@@ -49,7 +49,6 @@ pub struct Environment {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Colour {
-    /// No particular colour.
     #[default]
     Grey,
     /// Usually for production.
@@ -60,9 +59,7 @@ pub enum Colour {
     Yellow,
     /// Usually for development.
     Green,
-    /// For anything else.
     Blue,
-    /// For anything else.
     Violet,
 }
 
@@ -87,7 +84,6 @@ pub enum ClusterStatus {
 }
 
 impl ClusterStatus {
-    /// Whether actions are possible.
     pub fn allows_actions(self) -> bool {
         self == Self::Live
     }

@@ -17,25 +17,19 @@ pub enum Codec {
 /// One WebSocket message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// A text message.
     Text(String),
-    /// A binary message.
     Binary(Vec<u8>),
 }
 
-/// Why a message could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
-    /// It is longer than [`Codec::MAX_CLIENT_BYTES`].
     #[error("a frame is at most {} bytes long", Codec::MAX_CLIENT_BYTES)]
     TooLong,
     /// A text message on a binary connection, or a binary one on a text connection.
     #[error("this connection speaks {0}")]
     Kind(&'static str),
-    /// It is not a frame in postcard.
     #[error("not a frame of zooscope.v1")]
     Postcard(#[source] postcard::Error),
-    /// It is not a frame in JSON.
     #[error("not a frame of zooscope.v1.json")]
     Json(#[source] serde_json::Error),
 }
@@ -106,7 +100,6 @@ impl Codec {
         Message::Binary(bytes)
     }
 
-    /// Decodes a frame.
     pub fn decode<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {
         match (self, message) {
             (Self::Postcard, Message::Binary(bytes)) => {

@@ -20,49 +20,32 @@ pub enum Delta {
     /// The whole new content, for small views.
     Replace(Content),
     /// Changes in a list of locks.
-    Locks {
-        /// The new total.
-        total: u32,
-        /// The rows that changed.
-        rows: RowChanges<Lock>,
-    },
+    Locks { total: u32, rows: RowChanges<Lock> },
     /// Changes of one lock.
     Lock {
         /// The lock without its members.
         lock: Box<Lock>,
-        /// The holders that changed.
         holders: RowChanges<Member>,
-        /// The waiters that changed.
         waiters: RowChanges<Member>,
         /// How it was recognised.
         because: String,
-        /// The remedies that changed.
         #[serde(rename = "ladders")]
         remedies: RowChanges<HolderRemedies>,
         /// Remedies for known causes of a stuck lock.
         cures: Vec<Remedy>,
     },
     /// Changes in a list of queues.
-    Queues {
-        /// The new total.
-        total: u32,
-        /// The rows that changed.
-        rows: RowChanges<Queue>,
-    },
+    Queues { total: u32, rows: RowChanges<Queue> },
     /// Changes of one queue.
     Queue {
-        /// The queue.
         queue: Box<Queue>,
-        /// The items that changed.
         items: RowChanges<Item>,
         /// How it was recognised.
         because: String,
     },
     /// Changes in a list of sessions.
     Sessions {
-        /// The new total.
         total: u32,
-        /// The rows that changed.
         rows: RowChanges<Session>,
         /// How each server was asked for its sessions.
         sources: Vec<SessionSource>,
@@ -71,7 +54,6 @@ pub enum Delta {
     Children {
         /// The list without its rows.
         list: ChildList,
-        /// The rows that changed.
         rows: RowChanges<Child>,
     },
     /// New events of the journal.
@@ -80,7 +62,6 @@ pub enum Delta {
         dropped: u64,
         /// The new number of the newest event.
         newest: u64,
-        /// The new events.
         append: Vec<Event>,
     },
 }
@@ -206,7 +187,6 @@ fn journal_between(before: &Journal, after: &Journal) -> Option<Delta> {
 
 /// A row with a unique key.
 pub trait Row: Clone + PartialEq {
-    /// The key.
     fn key(&self) -> Cow<'_, str>;
 }
 
@@ -223,7 +203,6 @@ impl<T: Row> RowChanges<T> {
         }
     }
 
-    /// Whether nothing changed.
     pub fn is_empty(&self) -> bool {
         self.remove.is_empty() && self.upsert.is_empty()
     }

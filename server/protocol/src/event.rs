@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Timestamp, ZnodePath, Zxid};
 
-/// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Event {
@@ -12,7 +11,6 @@ pub struct Event {
     pub seq: u64,
     /// When the console noticed it.
     pub at: Timestamp,
-    /// The type of the event.
     pub kind: EventKind,
     /// The znode that it is about, if any.
     pub path: Option<ZnodePath>,
@@ -25,7 +23,6 @@ pub struct Event {
     pub note: Option<String>,
 }
 
-/// The type of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

@@ -12,24 +12,19 @@ use crate::{SessionId, ZnodePath};
 pub struct Finding {
     /// A stable code in lower case with underscores, such as `foreign_child`.
     pub code: String,
-    /// How urgent it is.
     pub severity: Severity,
     /// The problem and its evidence.
     pub sentence: String,
-    /// The subject.
     pub about: FindingSubject,
     /// The znodes that are the evidence, at most a few.
     pub members: Vec<ZnodePath>,
 }
 
-/// The subject of a finding.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FindingSubject {
-    /// The path of a lock.
     Lock(ZnodePath),
-    /// The path of a queue.
     Queue(ZnodePath),
     /// The path of a directory that is neither.
     Directory(ZnodePath),
@@ -41,7 +36,6 @@ pub enum FindingSubject {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FindingCount {
-    /// The code.
     pub code: String,
     /// The highest severity among them.
     pub severity: Severity,

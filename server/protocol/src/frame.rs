@@ -15,19 +15,15 @@ pub struct SubscriptionId(pub u32);
 pub enum ClientFrame {
     /// Start a subscription, or replace the one with this id.
     Subscribe {
-        /// The id of the subscription.
         id: SubscriptionId,
         /// The name of the cluster.
         cluster: String,
-        /// The view.
         view: View,
         /// A moment in the past. The view is then sent once. `None` for the present.
         #[serde(default)]
         at: Option<Timestamp>,
     },
-    /// End a subscription.
     Unsubscribe {
-        /// The id of the subscription.
         id: SubscriptionId,
     },
     /// The answer to a heartbeat.
@@ -43,7 +39,6 @@ pub enum ClientFrame {
 pub enum ServerFrame {
     /// The first frame of a connection.
     Hello {
-        /// The version of the server.
         version: String,
         /// The time of the server.
         at: Timestamp,
@@ -54,22 +49,18 @@ pub enum ServerFrame {
     },
     /// The whole content of a view.
     Snapshot {
-        /// The id of the subscription.
         id: SubscriptionId,
         /// The revision of the content.
         revision: RevisionId,
-        /// The content.
         content: Content,
     },
     /// The changes of a view.
     Delta {
-        /// The id of the subscription.
         id: SubscriptionId,
         /// The revision of the previous frame of this subscription.
         from: RevisionId,
         /// The revision after the changes.
         to: RevisionId,
-        /// The changes.
         delta: Delta,
     },
     /// A frame was refused. The connection stays open.

@@ -42,7 +42,6 @@ pub struct HistoryStep {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockTimeline {
-    /// The lock.
     pub path: ZnodePath,
     /// The start of the range.
     pub from: Timestamp,
@@ -75,7 +74,6 @@ pub struct RecordedContender {
     pub identity: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
-    /// When it joined.
     pub joined: Timestamp,
     /// When it acquired the lock. `None` if it never did.
     pub acquired: Option<Timestamp>,
@@ -95,7 +93,6 @@ pub struct RecordedContender {
 pub enum ContenderEnd {
     /// It released the lock or stopped waiting.
     Released,
-    /// Its session ended.
     SessionEnded,
     /// A user of this console removed it.
     ConsoleAction,
@@ -134,12 +131,10 @@ pub struct Percentiles {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ContentionBy {
-    /// Locks.
     #[default]
     Lock,
     /// Addresses of clients.
     Client,
-    /// Sessions.
     Session,
 }
 
@@ -185,7 +180,6 @@ pub struct Incident {
     pub code: String,
     /// The highest severity that it reached.
     pub severity: Severity,
-    /// The subject.
     pub about: FindingSubject,
     /// The problem and its evidence.
     pub sentence: String,
@@ -201,13 +195,11 @@ pub struct Incident {
     pub muted_until: Option<Timestamp>,
 }
 
-/// A page of incidents.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IncidentPage {
     /// The number of open incidents.
     pub open: u32,
-    /// The incidents.
     pub items: Vec<Incident>,
     /// `before` of the next page.
     pub next: Option<u64>,

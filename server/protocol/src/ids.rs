@@ -84,16 +84,12 @@ impl fmt::Display for RevisionId {
     }
 }
 
-/// Why a text could not be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseIdError {
-    /// Not a decimal transaction id.
     #[error("a zxid is a decimal number of 64 bits")]
     Zxid,
-    /// Not `0x` and up to 16 hexadecimal digits.
     #[error("a session id is 0x and up to 16 hexadecimal digits")]
     SessionId,
-    /// Not RFC 3339.
     #[error("a time is written as RFC 3339, as 2026-01-31T12:00:00.000Z")]
     Timestamp,
 }

@@ -17,7 +17,6 @@ pub struct RecipeNames(pub Vec<String>);
 pub struct Lock {
     /// The directory by which clients know the lock.
     pub path: ZnodePath,
-    /// The kind of the lock.
     pub kind: LockKind,
     /// The libraries that create such locks.
     pub recipe: RecipeNames,
@@ -47,7 +46,6 @@ pub struct Lock {
     pub findings: Vec<Finding>,
 }
 
-/// The kind of a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -109,7 +107,6 @@ pub struct Member {
     pub version: i32,
     /// The znode that its library watches while it waits.
     pub waits_for: Option<ZnodePath>,
-    /// Whether it holds or waits.
     pub state: MemberState,
     /// The age of its znode in milliseconds. Only in HTTP answers: postcard, which the stream uses, cannot leave out fields.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
@@ -146,9 +143,7 @@ pub enum LockMode {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
-    /// It holds.
     Holding,
-    /// It waits.
     #[default]
     Waiting,
     /// Next to hold a Curator semaphore: its lease exists, but waits for a free place.
@@ -169,12 +164,10 @@ pub enum LockSort {
     Held,
     /// Those with the longest wait first.
     Waiting,
-    /// By path.
     Path,
 }
 
 impl RecipeNames {
-    /// The recipe with one name.
     pub fn one(name: &str) -> Self {
         Self(vec![name.to_owned()])
     }

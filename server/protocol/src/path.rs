@@ -10,22 +10,16 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ZnodePath(Arc<str>);
 
-/// Why a path is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
-    /// It does not start with `/`.
     #[error("a znode path starts with '/'")]
     NotAbsolute,
-    /// It contains `//` or ends with `/`.
     #[error("a znode path has no empty segment and no '/' at its end")]
     EmptySegment,
-    /// A segment is `.` or `..`.
     #[error("a znode path has no '.' or '..' segment")]
     Relative,
-    /// It contains a character that ZooKeeper refuses, such as a control character.
     #[error("a znode path has no control or private-use character")]
     Character,
-    /// It is longer than [`ZnodePath::MAX_BYTES`].
     #[error("a znode path is at most {} bytes long", ZnodePath::MAX_BYTES)]
     TooLong,
 }
@@ -34,12 +28,10 @@ impl ZnodePath {
     /// The maximum length. ZooKeeper itself only limits the size of a request, to 1 MiB.
     pub const MAX_BYTES: usize = 64 * 1024;
 
-    /// The root, `/`.
     pub fn root() -> Self {
         Self(Arc::from("/"))
     }
 
-    /// Parses a path.
     pub fn parse(text: &str) -> Result<Self, PathError> {
         if text.len() > Self::MAX_BYTES {
             return Err(PathError::TooLong);
@@ -76,12 +68,10 @@ impl ZnodePath {
         !text.contains('/') && check_segment(text).is_ok()
     }
 
-    /// The path as a text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Whether this is `/`.
     pub fn is_root(&self) -> bool {
         self.0.len() == 1
     }

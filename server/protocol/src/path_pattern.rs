@@ -16,7 +16,6 @@ pub struct PathPattern {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Segment {
-    /// `**`.
     Any,
     /// One segment, see [`glob_matches`].
     One(String),
@@ -26,25 +25,19 @@ enum Segment {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PatternProgress(u128);
 
-/// Why a text is not a pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathPatternError {
-    /// Without its stars it would not be a path.
     #[error("{0}; write a path from the root, for example `/app/locks/*`")]
     Path(#[from] PathError),
-    /// `**` next to another character.
     #[error("`**` stands for whole segments; write it alone between slashes, or write a single `*`")]
     Stars,
-    /// More segments than [`PathPattern::MAX_SEGMENTS`].
     #[error("a pattern has at most {} segments", PathPattern::MAX_SEGMENTS)]
     TooLong,
 }
 
 impl PathPattern {
-    /// The maximum number of segments.
     pub const MAX_SEGMENTS: usize = 100;
 
-    /// Parses a pattern.
     pub fn parse(text: &str) -> Result<Self, PathPatternError> {
         // A star is a valid character of a path.
         let text = ZnodePath::parse(text)?;
@@ -67,7 +60,6 @@ impl PathPattern {
         Self::parse(&format!("{text}{descendants}"))
     }
 
-    /// Whether a path matches.
     pub fn matches(&self, path: &ZnodePath) -> bool {
         self.accepts(path.segments().fold(self.start(), |progress, name| self.step(progress, name)))
     }

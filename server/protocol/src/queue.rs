@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Bytes, Confidence, Finding, RecipeNames, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
-/// A queue.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Queue {
@@ -76,7 +75,6 @@ pub struct Item {
     pub not_before: Option<Timestamp>,
     /// The size of its data in bytes.
     pub size: u32,
-    /// When it was created.
     pub created: Timestamp,
     /// The session of the consumer that has taken it.
     pub taken_by: Option<SessionId>,
@@ -137,7 +135,6 @@ pub enum QueueSort {
     Oldest,
     /// The deepest first.
     Depth,
-    /// By path.
     Path,
 }
 

@@ -93,7 +93,6 @@ pub struct RecipeTrial {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TrialMatch {
-    /// Its path.
     pub path: ZnodePath,
     /// The number of children that are members.
     pub members: u32,
@@ -109,7 +108,6 @@ pub struct TrialMatch {
     pub hands_off: Option<String>,
 }
 
-/// A built-in recipe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BuiltInRecipe {
@@ -128,8 +126,6 @@ pub struct BuiltInRecipe {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RecipeKind {
-    /// A lock of this kind.
     Lock(LockKind),
-    /// A queue of this kind.
     Queue(QueueKind),
 }

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{RefusalCode, Target, Timestamp, ZnodePath};
 
-/// The remedies for one holder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HolderRemedies {
@@ -19,7 +18,6 @@ pub struct HolderRemedies {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Remedy {
-    /// The kind of remedy.
     #[serde(rename = "deed")]
     pub kind: RemedyKind,
     /// Whether it can be done.
@@ -56,7 +54,6 @@ pub enum RemedyKind {
 }
 
 impl Remedy {
-    /// Something that can be done.
     pub fn offered(kind: RemedyKind, why: impl Into<String>, target: Option<Target>) -> Self {
         Self {
             kind,
@@ -71,7 +68,6 @@ impl Remedy {
         }
     }
 
-    /// Something that cannot be done.
     pub fn refused(kind: RemedyKind, why: impl Into<String>, code: RefusalCode) -> Self {
         Self { offered: false, code: Some(code), ..Self::offered(kind, why, None) }
     }

@@ -55,7 +55,6 @@ impl Replica {
         (id, frame)
     }
 
-    /// Ends a subscription.
     pub fn unsubscribe(&mut self, id: SubscriptionId) -> ClientFrame {
         self.subscriptions.remove(&id);
         ClientFrame::Unsubscribe { id }
@@ -81,7 +80,6 @@ impl Replica {
         self.subscriptions.get(&id)?.current.as_ref().map(|(revision, _)| *revision)
     }
 
-    /// Processes a frame.
     pub fn receive(&mut self, frame: ServerFrame) -> Received {
         match frame {
             ServerFrame::Snapshot { id, revision, content } => match self.subscriptions.get_mut(&id) {

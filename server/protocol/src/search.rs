@@ -28,7 +28,6 @@ pub struct SearchPage {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SearchMatch {
-    /// Its path.
     pub path: ZnodePath,
     /// The match in its name.
     pub name: Option<Excerpt>,

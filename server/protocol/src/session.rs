@@ -6,11 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{SessionId, Timestamp, ZnodePath};
 
-/// One session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Session {
-    /// Its id.
     pub session: SessionId,
     /// Client details from the servers.
     #[serde(rename = "peer")]

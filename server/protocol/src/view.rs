@@ -20,11 +20,9 @@ pub enum View {
     Status,
     /// The most urgent problems, locks and queues.
     Overview,
-    /// The locks.
     Locks {
         /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
         query: String,
-        /// Their order.
         sort: LockSort,
         /// The maximum number of rows, up to [`View::MAX_ROWS`].
         limit: u32,
@@ -34,11 +32,9 @@ pub enum View {
         /// The path of the lock.
         path: ZnodePath,
     },
-    /// The queues.
     Queues {
         /// Only those whose path contains this text, ignoring case. Empty for all.
         query: String,
-        /// Their order.
         sort: QueueSort,
         /// The maximum number of rows, up to [`View::MAX_ROWS`].
         limit: u32,
@@ -61,9 +57,7 @@ pub enum View {
         /// The maximum number of rows, up to [`View::MAX_ROWS`].
         limit: u32,
     },
-    /// One session.
     Session {
-        /// The id of the session.
         session: SessionId,
     },
     /// The wait graph.
@@ -77,7 +71,6 @@ pub enum View {
     },
     /// One znode, from the mirror: its data may be truncated, and its ACL is not known.
     Node {
-        /// The path of the znode.
         path: ZnodePath,
     },
     /// The newest events.
@@ -150,31 +143,19 @@ impl View {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Content {
-    /// Of [`View::Status`].
     Status(ClusterInfo),
-    /// Of [`View::Overview`].
     Overview(Box<Overview>),
-    /// Of [`View::Locks`].
     Locks(LockList),
-    /// Of [`View::Lock`].
     Lock(LockDetail),
-    /// Of [`View::Queues`].
     Queues(QueueList),
-    /// Of [`View::Queue`].
     Queue(QueueDetail),
-    /// Of [`View::Children`].
     Children(ChildList),
-    /// Of [`View::Sessions`].
     Sessions(SessionList),
-    /// Of [`View::Session`].
     Session(SessionDetail),
-    /// Of [`View::Waits`].
     Waits(WaitGraph),
-    /// Of [`View::Findings`].
     Findings(FindingList),
     /// Of [`View::Node`]. `None` if the znode does not exist.
     Node(Option<Box<Node>>),
-    /// Of [`View::Journal`].
     Journal(Journal),
 }
 
@@ -191,7 +172,6 @@ pub struct Overview {
     pub queues: u32,
     /// The number of items in all queues.
     pub items: u64,
-    /// The deadlocks.
     pub deadlocks: Vec<Deadlock>,
     /// The worst findings, at most 20.
     pub findings: Vec<Finding>,
@@ -221,7 +201,6 @@ pub struct Deadlock {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Victim {
-    /// Its session.
     pub session: SessionId,
     /// The lock that it holds in the cycle.
     pub lock: ZnodePath,
@@ -237,7 +216,6 @@ pub struct Victim {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeadlockMember {
-    /// The session.
     pub session: SessionId,
     /// The name under which it contends, if its library stores one.
     pub identity: Option<String>,
@@ -250,7 +228,6 @@ pub struct DeadlockMember {
 /// The locks or queues that match a query.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct SortedList<T, S> {
-    /// The order of the rows.
     pub sort: S,
     /// The number of all matches, regardless of the limit.
     pub total: u32,
@@ -308,11 +285,9 @@ pub struct ChildList {
     pub subtree_bytes: u64,
     /// The number of children that match the query.
     pub total: u32,
-    /// The order of the rows.
     pub sort: ChildSort,
     /// The index of the first child in `rows`.
     pub start: u32,
-    /// The children.
     pub rows: Vec<Child>,
 }
 
@@ -347,11 +322,8 @@ pub struct SessionDetail<S = Option<Box<Session>>> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockMembership {
-    /// The lock.
     pub lock: ZnodePath,
-    /// The kind of the lock.
     pub kind: LockKind,
-    /// The contender.
     pub member: Member,
     /// The number of contenders that wait for the lock.
     pub blocked: u32,
@@ -375,7 +347,6 @@ pub struct WaitGraph {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitNode {
-    /// The id of the session.
     pub session: SessionId,
     /// The name under which it contends, if its library stores one.
     pub identity: Option<String>,
@@ -397,13 +368,9 @@ pub struct WaitNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitEdge {
-    /// The session that waits.
     pub waiter: SessionId,
-    /// The session for which it waits.
     pub blocker: SessionId,
-    /// The lock.
     pub lock: ZnodePath,
-    /// Since when it waits.
     pub since: crate::Timestamp,
     /// Whether the blocker holds the lock. If not, it waits before the waiter.
     pub held: bool,
@@ -412,7 +379,6 @@ pub struct WaitEdge {
 }
 
 impl WaitGraph {
-    /// The maximum number of sessions in a graph.
     pub const MAX_SESSIONS: usize = 400;
 }
 

@@ -17,9 +17,7 @@ pub struct Bytes(pub Vec<u8>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Child {
-    /// Its name.
     pub name: String,
-    /// When it was created.
     pub created: Timestamp,
     /// When its data last changed.
     pub modified: Timestamp,
@@ -50,7 +48,6 @@ pub struct Child {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ChildSort {
-    /// By name.
     #[default]
     Name,
     /// By the number at the end of the name. Names without a number are last.
@@ -69,9 +66,7 @@ pub enum ChildSort {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Node {
-    /// Its path.
     pub path: ZnodePath,
-    /// Its stat.
     pub stat: Stat,
     /// Its data, which may be truncated.
     pub data: Bytes,
@@ -93,13 +88,11 @@ pub struct Node {
 pub struct PartOf {
     /// The path of the lock or queue.
     pub path: ZnodePath,
-    /// Whether it is a queue.
     pub queue: bool,
     /// The recipe of the lock or queue.
     pub recipe: RecipeNames,
 }
 
-/// One entry of an ACL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AclEntry {

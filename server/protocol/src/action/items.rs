@@ -27,7 +27,6 @@ pub struct Requeue {
     pub not_before: Option<Due>,
 }
 
-/// An end of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -95,7 +94,6 @@ pub struct DeadLetter {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Put {
-    /// The queue.
     pub queue: ZnodePath,
     /// The data of the item, at most [`Put::MAX_DATA`] bytes, without Curator's framing.
     pub data: Bytes,

@@ -15,7 +15,6 @@ pub struct Plan {
     /// SHA-256 of the cluster, the action, the steps and the guards, in hexadecimal. Warnings and effects are left out, so that
     /// one more waiter does not invalidate the plan.
     pub digest: String,
-    /// The requested action.
     pub action: Action,
     /// The lock or queue that it is about, or the first of several.
     pub subject: ZnodePath,
@@ -23,7 +22,6 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Preconditions. Each is checked again right before the execution.
     pub guards: Vec<PlanMessage>,
-    /// The risks.
     pub warnings: Vec<PlanMessage>,
     /// The expected consequences.
     pub effects: Vec<PlanMessage>,
@@ -40,7 +38,6 @@ pub struct Plan {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExcludedZnode {
-    /// Its path.
     pub path: ZnodePath,
     /// The reason, for programs.
     pub code: RefusalCode,
@@ -58,19 +55,16 @@ pub enum Step {
     Pin {
         /// The parent.
         path: ZnodePath,
-        /// Its `czxid`.
         czxid: Zxid,
     },
     /// Write the znode's own data back to it, before the transaction, and compare the returned stat.
     Touch {
-        /// The znode.
         path: ZnodePath,
         /// Its data version before.
         version: i32,
     },
     /// Delete a znode.
     Delete {
-        /// The znode.
         path: ZnodePath,
         /// Its data version.
         version: i32,
@@ -78,7 +72,6 @@ pub enum Step {
     /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. Curator may listen for it.
     #[serde(rename = "ask")]
     RequestRelease {
-        /// The znode.
         path: ZnodePath,
         /// Its data version before.
         version: i32,
@@ -104,7 +97,6 @@ pub enum Step {
     },
     /// Check the data version.
     Check {
-        /// The znode.
         path: ZnodePath,
         /// Its data version.
         version: i32,
@@ -133,17 +125,14 @@ pub enum Step {
     Create {
         /// The path of the new one, to which ZooKeeper appends the number if it is sequential.
         prefix: ZnodePath,
-        /// Its data.
         data: Bytes,
         /// The znode whose ACL it gets.
         acl_of: ZnodePath,
-        /// Its type.
         #[serde(default = "CreateMode::sequential", skip_serializing_if = "CreateMode::is_sequential")]
         mode: CreateMode,
     },
     /// Replace the data of a znode.
     SetData {
-        /// The znode.
         path: ZnodePath,
         /// Its data version before.
         version: i32,
@@ -154,7 +143,6 @@ pub enum Step {
     },
     /// Replace the ACL of a znode. ZooKeeper has no transactions for this, so it is a request of its own.
     SetAcl {
-        /// The znode.
         path: ZnodePath,
         /// The version of its ACL before.
         acl_version: i32,
@@ -163,7 +151,6 @@ pub enum Step {
     },
     /// Restore a deleted znode, with its data and its ACL.
     Recreate {
-        /// The znode.
         path: ZnodePath,
         /// SHA-256 of its data, in hexadecimal.
         sha256: String,
@@ -196,7 +183,6 @@ pub struct Confirmation {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ExpectedZnode {
-    /// Its path.
     pub path: ZnodePath,
     /// The transaction that created it.
     pub czxid: Zxid,
@@ -204,7 +190,6 @@ pub struct ExpectedZnode {
     pub version: i32,
     /// The session that owns it.
     pub session: Option<SessionId>,
-    /// When it was created.
     pub created: Timestamp,
     /// The owner's name from its data, at most 200 characters.
     pub identity: Option<String>,
@@ -271,7 +256,6 @@ impl Step {
 }
 
 impl ExpectedZnode {
-    /// The znode as a target.
     pub fn target(&self) -> Target {
         Target { path: self.path.clone(), czxid: self.czxid, version: self.version, session: self.session }
     }
@@ -291,7 +275,6 @@ impl Confirmation {
 }
 
 impl PlanMessage {
-    /// Creates a message.
     pub fn new(code: &str, sentence: impl Into<String>) -> Self {
         Self { code: code.to_owned(), sentence: sentence.into() }
     }

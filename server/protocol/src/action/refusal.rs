@@ -130,7 +130,6 @@ pub enum RefusalCode {
 }
 
 impl Refusal {
-    /// Creates a refusal.
     pub fn new(code: RefusalCode, detail: impl Into<String>) -> Self {
         Self { code, detail: detail.into() }
     }

@@ -12,10 +12,8 @@ use crate::{AclEntry, Bytes, ZnodePath};
 pub struct Create {
     /// Its path. ZooKeeper appends a number to that of a sequential znode.
     pub path: ZnodePath,
-    /// Its data.
     #[serde(default)]
     pub data: Bytes,
-    /// Its type.
     #[serde(default, skip_serializing_if = "CreateMode::is_persistent")]
     pub mode: CreateMode,
 }
@@ -68,7 +66,6 @@ impl CreateMode {
     /// The maximum time to live in milliseconds.
     pub const MAX_TTL_MS: u64 = 0xff_ffff_ffff;
 
-    /// Whether it is an ordinary znode.
     pub fn is_persistent(&self) -> bool {
         *self == Self::Persistent
     }
