@@ -47,7 +47,7 @@ pub enum Action {
     SetAcl(SetAcl),
     /// Put a new item into a queue.
     Put(Put),
-    /// Restore what an action deleted.
+    /// Undo an earlier action.
     Restore(Restore),
     /// Several actions in one transaction.
     Batch(Batch),
@@ -67,7 +67,7 @@ pub struct SessionTarget {
 #[serde(deny_unknown_fields)]
 pub struct Target {
     pub path: ZnodePath,
-    /// The transaction that created it, which tells it from a later znode of the same name.
+    /// The transaction that created it, which distinguishes it from a later znode of the same name.
     pub czxid: Zxid,
     /// Its data version.
     pub version: i32,
@@ -108,7 +108,7 @@ pub struct ExecutionResult {
 }
 
 impl Action {
-    /// The znode that must exist, if the action is about one.
+    /// The existing znode that the action changes, if any.
     pub fn target(&self) -> Option<&Target> {
         match self {
             Self::Release(target)
@@ -126,7 +126,7 @@ impl Action {
         }
     }
 
-    /// The znode or directory that it is about.
+    /// The affected znode or directory.
     pub fn path(&self) -> Option<&ZnodePath> {
         match self {
             Self::Put(put) => Some(&put.queue),

@@ -12,8 +12,8 @@ use crate::session::Session;
 use crate::view::SessionDetail;
 use crate::znode::ChildSort;
 use crate::{
-    AclEntry, AuthMode, Bytes, Child, ClientInfo, ClusterInfo, Declaration, Event, Lock, Plan, Queue,
-    RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
+    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, Declaration, Event, Lock, Plan, Queue, RefusalCode,
+    RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 /// The header of every request that changes something, with the value `1`. Pages of other sites cannot set it.
@@ -187,7 +187,7 @@ pub struct ExecuteRequest {
 /// The answer to `POST /plans`.
 pub type PlanBody = PlanWithRequirements<Plan>;
 
-/// A plan, and what is required to execute it.
+/// A plan with the requirements of the policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "{P}WithRequirements"))]
 pub struct PlanWithRequirements<P> {
@@ -222,7 +222,7 @@ pub struct Requirements {
     pub step_up_ms: Option<u64>,
 }
 
-/// The answer to `GET /clusters/C/may?path=`: what the user may do at a path.
+/// The answer to `GET /clusters/C/may?path=`: the user's permissions at a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PermissionsBody {
@@ -375,7 +375,7 @@ pub struct UserBody {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SignInSession {
-    /// Its id, which is no secret.
+    /// Not a secret.
     pub id: String,
     /// Whether this request belongs to it.
     pub current: bool,
@@ -402,9 +402,6 @@ impl std::fmt::Debug for StepUpRequest {
         formatter.debug_struct("StepUp").finish_non_exhaustive()
     }
 }
-
-/// An ACL in `GET /node`.
-pub type Acl = Vec<AclEntry>;
 
 impl LockBody {
     /// The lock at a time.

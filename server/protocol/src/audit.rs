@@ -7,21 +7,21 @@ use serde_json::Value;
 
 use crate::{AclEntry, Bytes, Role, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
-/// A line of the audit log.
+/// An entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditEntry {
     /// Its number, from 1.
     pub seq: u64,
-    /// The id of the action, which all of its lines share.
+    /// The id of the action, which all of its entries share.
     pub audit_id: String,
     /// When it was written.
     pub at: Timestamp,
-    /// `intent` before the action, `image` with what will be deleted, `outcome` after the action.
+    /// `intent` before the action, `image` with the znodes to delete, `outcome` after the action.
     pub phase: AuditPhase,
     /// The cluster. `*` for all clusters.
     pub cluster: String,
-    /// The display name of the user. Very old lines have the client's address instead.
+    /// The display name of the user. Very old entries have the client's address instead.
     pub who: String,
     /// The unique name of the user.
     #[serde(default)]
@@ -35,7 +35,7 @@ pub struct AuditEntry {
     /// The `type` of an action, or for example `recipe`, `login` or `archive`.
     #[serde(default)]
     pub kind: String,
-    /// The znode that it is about, if any.
+    /// The affected znode, if any.
     #[serde(default)]
     pub path: Option<String>,
     /// The reason that the user gave.
@@ -48,13 +48,13 @@ pub struct AuditEntry {
     pub identity: Option<AuditIdentity>,
     /// The plan, only in an intent, in the format of [`crate::Plan`] at that time.
     pub plan: Option<Value>,
-    /// `done`, `refused`, `unknown` (a later line has the outcome) or `denied` (the user was not allowed to do it).
+    /// `done`, `refused`, `unknown` (a later entry has the outcome) or `denied` (the user was not allowed to do it).
     pub outcome: Option<String>,
     /// Details, such as why it was refused.
     pub detail: Option<String>,
     /// The znode that was created.
     pub created: Option<String>,
-    /// SHA-256 of the line and the hash of the previous line, in hexadecimal.
+    /// SHA-256 of the entry and the hash of the previous entry, in hexadecimal.
     #[serde(default)]
     pub hash: String,
 }
@@ -71,7 +71,7 @@ pub struct AuditIdentity {
     pub session: Option<SessionId>,
 }
 
-/// When a line was written.
+/// When an entry was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -90,7 +90,7 @@ pub enum AuditPhase {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditPage {
     pub items: Vec<AuditEntry>,
-    /// The value of `after` for older lines. `None` on the last page.
+    /// The value of `after` for older entries. `None` on the last page.
     pub next: Option<u64>,
 }
 
@@ -99,7 +99,7 @@ pub struct AuditPage {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditAction {
     pub audit_id: String,
-    /// Its lines, the oldest first.
+    /// Its entries, the oldest first.
     pub lines: Vec<AuditEntry>,
     /// The znodes that it deleted.
     #[serde(rename = "images")]

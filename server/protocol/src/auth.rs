@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// May look at everything.
+    /// May read.
     #[default]
     Viewer,
     /// May also release locks and move items.
@@ -21,7 +21,7 @@ pub enum Role {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AuthMode {
-    /// Not at all. The console then listens on loopback only.
+    /// No authentication. The console then listens on loopback only.
     #[default]
     None,
     /// With a password in the console's configuration.
@@ -71,7 +71,7 @@ impl SignInError {
 
     /// The error with this name in the URL.
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|why| why.name() == name)
+        Self::ALL.into_iter().find(|error| error.name() == name)
     }
 }
 

@@ -49,12 +49,12 @@ pub enum BulkAction {
     Delete {},
     /// Replace the ACLs of a subtree.
     SetAcl {
-        /// The version of the ACL of its top znode that the operator has seen.
+        /// The expected ACL version of the top znode.
         acl_version: i32,
         /// See [`SetAcl::acl`].
         acl: Vec<AclEntry>,
     },
-    /// Restore what an earlier job deleted or changed.
+    /// Undo an earlier job.
     Restore {},
 }
 
@@ -240,7 +240,7 @@ impl BulkAction {
         }
     }
 
-    /// The action on one item. `None` for `restore`, which is about transactions.
+    /// The action on one item. `None` for `restore`, which works on whole transactions.
     pub fn for_item(&self, target: Target) -> Option<Action> {
         Some(match self.clone() {
             Self::Requeue { priority, not_before } => {

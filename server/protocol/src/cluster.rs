@@ -28,11 +28,10 @@ pub struct ClusterInfo {
     pub since: Timestamp,
     /// The last problem and what to do, as a sentence.
     pub error: Option<String>,
-    /// How it is marked.
     pub environment: Environment,
 }
 
-/// How the configuration marks a cluster.
+/// The label of a cluster, from the configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Environment {
@@ -40,7 +39,7 @@ pub struct Environment {
     pub label: Option<String>,
     /// The colour of the label.
     pub colour: Colour,
-    /// Whether mistakes are expensive: even administrators must then give a reason and type a confirmation.
+    /// In production, even administrators must give a reason and type a confirmation.
     pub production: bool,
 }
 

@@ -66,12 +66,12 @@ impl Codec {
         }
     }
 
-    /// The frame [`ServerFrame::Snapshot`] with a content that [`Codec::encode`] has encoded, once for many subscribers.
+    /// Wraps encoded content in a [`ServerFrame::Snapshot`], so that many subscribers share one encoding.
     ///
     /// [`ServerFrame::Snapshot`]: crate::ServerFrame::Snapshot
     pub fn snapshot(self, id: SubscriptionId, revision: RevisionId, content: &Message) -> Message {
         match content {
-            Message::Binary(content) => Self::framed(&(1_u32, id, revision), content),
+            Message::Binary(content) => Self::postcard_frame(&(1_u32, id, revision), content),
             Message::Text(content) => Message::Text(format!(
                 r#"{{"snapshot":{{"id":{},"revision":{},"content":{content}}}}}"#,
                 id.0, revision.0
@@ -79,12 +79,12 @@ impl Codec {
         }
     }
 
-    /// The frame [`ServerFrame::Delta`] with a delta that [`Codec::encode`] has encoded.
+    /// Wraps an encoded delta in a [`ServerFrame::Delta`].
     ///
     /// [`ServerFrame::Delta`]: crate::ServerFrame::Delta
     pub fn delta(self, id: SubscriptionId, from: RevisionId, to: RevisionId, delta: &Message) -> Message {
         match delta {
-            Message::Binary(delta) => Self::framed(&(2_u32, id, from, to), delta),
+            Message::Binary(delta) => Self::postcard_frame(&(2_u32, id, from, to), delta),
             Message::Text(delta) => Message::Text(format!(
                 r#"{{"delta":{{"id":{},"from":{},"to":{},"delta":{delta}}}}}"#,
                 id.0, from.0, to.0
@@ -93,8 +93,8 @@ impl Codec {
     }
 
     /// A frame in postcard from the number of its variant, its first fields and its encoded last field.
-    fn framed(head: &impl Serialize, last: &[u8]) -> Message {
-        // Numbers alone can always be written.
+    fn postcard_frame(head: &impl Serialize, last: &[u8]) -> Message {
+        // Encoding numbers cannot fail.
         let mut bytes = postcard::to_stdvec(head).unwrap_or_default();
         bytes.extend_from_slice(last);
         Message::Binary(bytes)

@@ -173,9 +173,9 @@ impl Content {
 
 /// The events of `after` that follow those of `before`. `None` if some are missing.
 fn journal_between(before: &Journal, after: &Journal) -> Option<Delta> {
-    let seen = before.events.last().map_or(0, |event| event.seq);
-    let fresh = after.events.partition_point(|event| event.seq <= seen);
-    let (kept, append) = after.events.split_at(fresh);
+    let last_seq = before.events.last().map_or(0, |event| event.seq);
+    let first_new = after.events.partition_point(|event| event.seq <= last_seq);
+    let (kept, append) = after.events.split_at(first_new);
     let continues = before.events.ends_with(kept)
         && (kept.len() == before.events.len() || after.events.len() == after.limit as usize);
     continues.then(|| Delta::Journal {
@@ -195,10 +195,10 @@ impl<T: Row> RowChanges<T> {
     pub fn between(before: &[T], after: &[T]) -> Self {
         let old: HashMap<Cow<'_, str>, &T> = before.iter().map(|row| (row.key(), row)).collect();
         let kept: HashSet<Cow<'_, str>> = after.iter().map(Row::key).collect();
-        let gone = |row: &&T| !kept.contains(&row.key());
+        let is_removed = |row: &&T| !kept.contains(&row.key());
         let differs = |row: &&T| old.get(&row.key()) != Some(row);
         Self {
-            remove: before.iter().filter(gone).map(|row| row.key().into_owned()).collect(),
+            remove: before.iter().filter(is_removed).map(|row| row.key().into_owned()).collect(),
             upsert: after.iter().filter(differs).cloned().collect(),
         }
     }
@@ -215,12 +215,11 @@ impl<T: Row> RowChanges<T> {
         let replaced: HashSet<Cow<'_, str>> = removed.chain(self.upsert.iter().map(Row::key)).collect();
         rows.retain(|row| !replaced.contains(&row.key()));
         drop(replaced);
-        *rows = merged(std::mem::take(rows), self.upsert, order);
+        *rows = merge_sorted(std::mem::take(rows), self.upsert, order);
     }
 }
 
-/// Merges two sorted lists.
-fn merged<T>(left: Vec<T>, right: Vec<T>, order: impl Fn(&T, &T) -> Ordering) -> Vec<T> {
+fn merge_sorted<T>(left: Vec<T>, right: Vec<T>, order: impl Fn(&T, &T) -> Ordering) -> Vec<T> {
     let mut merged = Vec::with_capacity(left.len() + right.len());
     let mut right = right.into_iter().peekable();
     for row in left {

@@ -30,15 +30,15 @@ pub fn is_invisible(c: char) -> bool {
 
 /// The text with every invisible character escaped, for example as `\u{202e}`.
 pub fn escape_invisible(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         if is_invisible(c) {
-            shown.extend(c.escape_unicode());
+            escaped.extend(c.escape_unicode());
         } else {
-            shown.push(c);
+            escaped.push(c);
         }
     }
-    shown
+    escaped
 }
 
 #[cfg(test)]
@@ -54,6 +54,6 @@ mod tests {
             "b\u{fc}ro \u{90ae}\u{4ef6} \u{1f512}"
         );
         let twice = escape_invisible(&escape_invisible("a\u{feff}\u{7f}"));
-        assert_eq!(twice, escape_invisible("a\u{feff}\u{7f}"), "what is written out stays");
+        assert_eq!(twice, escape_invisible("a\u{feff}\u{7f}"), "escaping is idempotent");
     }
 }

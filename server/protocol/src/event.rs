@@ -12,7 +12,7 @@ pub struct Event {
     /// When the console noticed it.
     pub at: Timestamp,
     pub kind: EventKind,
-    /// The znode that it is about, if any.
+    /// The affected znode, if any.
     pub path: Option<ZnodePath>,
     /// The transaction, if the server reports it (3.9 or newer).
     pub zxid: Option<Zxid>,
@@ -33,7 +33,7 @@ pub enum EventKind {
     Deleted,
     /// A znode's data was changed.
     DataChanged,
-    /// The console missed events. The note says what differs after the gap.
+    /// The console missed events. The note summarises the missed changes.
     Gap,
     /// The state of the connection to ZooKeeper changed.
     Status,

@@ -14,7 +14,7 @@ pub struct RecordedPeriod {
     pub bytes: u64,
     /// The number of revisions that were not recorded, because the disk was too slow.
     pub dropped: u64,
-    /// When the console recorded nothing, the oldest first.
+    /// The oldest first.
     pub gaps: Vec<RecordingGap>,
 }
 
@@ -38,7 +38,7 @@ pub struct HistoryStep {
     pub at: Option<Timestamp>,
 }
 
-/// Answer to `GET /clusters/C/history/lock?path=&from=&to=&limit=`: who held and awaited a lock.
+/// Answer to `GET /clusters/C/history/lock?path=&from=&to=&limit=`: the holders and waiters of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockTimeline {

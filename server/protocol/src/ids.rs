@@ -73,8 +73,8 @@ impl fmt::Display for Timestamp {
         if !f.alternate() {
             return fmt::Display::fmt(&humantime::format_rfc3339_millis(time), f);
         }
-        let stamp = humantime::format_rfc3339_seconds(time).to_string();
-        f.write_str(&stamp.replace('T', " ").replace('Z', " UTC"))
+        let text = humantime::format_rfc3339_seconds(time).to_string();
+        f.write_str(&text.replace('T', " ").replace('Z', " UTC"))
     }
 }
 
@@ -129,8 +129,8 @@ impl std::str::FromStr for Timestamp {
 
 /// Text in JSON, a number in postcard.
 macro_rules! text_or_number {
-    ($stamp:ty) => {
-        impl Serialize for $stamp {
+    ($name:ty) => {
+        impl Serialize for $name {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 if serializer.is_human_readable() {
                     serializer.collect_str(self)
@@ -140,7 +140,7 @@ macro_rules! text_or_number {
             }
         }
 
-        impl<'de> Deserialize<'de> for $stamp {
+        impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 if deserializer.is_human_readable() {
                     String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
@@ -175,13 +175,13 @@ mod tests {
 
     #[test]
     fn ids_and_times_survive_json_and_postcard() {
-        for stamp in [0, 1, 1_795_472_389_081, -5, i64::MAX, i64::MIN] {
-            let text = serde_json::to_string(&Timestamp(stamp)).unwrap();
-            assert_eq!(serde_json::from_str::<Timestamp>(&text).unwrap(), Timestamp(stamp), "{text}");
-            let text = serde_json::to_string(&SessionId(stamp)).unwrap();
-            assert_eq!(serde_json::from_str::<SessionId>(&text).unwrap(), SessionId(stamp));
-            let bytes = postcard::to_stdvec(&Timestamp(stamp)).unwrap();
-            assert_eq!(postcard::from_bytes::<Timestamp>(&bytes).unwrap(), Timestamp(stamp));
+        for number in [0, 1, 1_795_472_389_081, -5, i64::MAX, i64::MIN] {
+            let text = serde_json::to_string(&Timestamp(number)).unwrap();
+            assert_eq!(serde_json::from_str::<Timestamp>(&text).unwrap(), Timestamp(number), "{text}");
+            let text = serde_json::to_string(&SessionId(number)).unwrap();
+            assert_eq!(serde_json::from_str::<SessionId>(&text).unwrap(), SessionId(number));
+            let bytes = postcard::to_stdvec(&Timestamp(number)).unwrap();
+            assert_eq!(postcard::from_bytes::<Timestamp>(&bytes).unwrap(), Timestamp(number));
         }
         for text in ["", "0x", "12", "0x+1", "0x11112222333344445"] {
             assert!(text.parse::<SessionId>().is_err(), "{text}");

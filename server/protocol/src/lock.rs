@@ -34,11 +34,11 @@ pub struct Lock {
     pub blocked: u32,
     /// The number of contenders that wait for it, directly or through other locks. At least `blocked`.
     pub behind: u32,
-    /// Since when the first holder holds, if the console saw it. Otherwise when it queued, which is all that ZooKeeper stores.
+    /// When the first holder acquired the lock, if the console saw it. Otherwise when it queued, which is all that ZooKeeper stores.
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
-    /// Since when the first waiter waits.
+    /// When the first waiter queued.
     pub waiting_since: Option<Timestamp>,
     /// Why the console never acts on it, as a sentence: it is part of a system that would be harmed.
     pub hands_off: Option<String>,
@@ -67,7 +67,7 @@ pub enum LockKind {
     Group,
 }
 
-/// How certain it is that a directory is what it looks like.
+/// The confidence that a directory belongs to a recipe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -146,7 +146,7 @@ pub enum MemberState {
     Holding,
     #[default]
     Waiting,
-    /// Next to hold a Curator semaphore: its lease exists, but waits for a free place.
+    /// Next to hold a Curator semaphore: its lease exists, but waits for a free slot.
     Pending,
     /// A member of a group, which has nothing to hold.
     Present,
@@ -222,10 +222,10 @@ impl Member {
     /// The order of contenders: pending leases first, which have numbers of their own. Then by sequence number, a writer before a
     /// reader with the same number, or else by creation.
     pub fn order(&self, other: &Self) -> Ordering {
-        let place = |member: &Self| {
+        let key = |member: &Self| {
             (member.state != MemberState::Pending, member.sequence.map_or(member.czxid.0, i64::from))
         };
-        (place(self), self.mode, &self.name).cmp(&(place(other), other.mode, &other.name))
+        (key(self), self.mode, &self.name).cmp(&(key(other), other.mode, &other.name))
     }
 }
 

@@ -115,13 +115,13 @@ fn check_segment(segment: &str) -> Result<(), PathError> {
         "." | ".." => Err(PathError::Relative),
         // Fast path for common names.
         _ if segment.bytes().all(|byte| matches!(byte, b' '..=b'~')) => Ok(()),
-        _ if segment.chars().any(refused) => Err(PathError::Character),
+        _ if segment.chars().any(is_forbidden) => Err(PathError::Character),
         _ => Ok(()),
     }
 }
 
 /// The characters that ZooKeeper's `PathUtils.validatePath` refuses.
-fn refused(c: char) -> bool {
+fn is_forbidden(c: char) -> bool {
     matches!(c, '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..='\u{ffff}')
 }
 
@@ -181,8 +181,8 @@ mod tests {
             ("/a\u{85}", PathError::Character),
             ("/\u{e000}", PathError::Character),
         ];
-        for (text, why) in cases {
-            assert_eq!(ZnodePath::parse(text), Err(why), "{text:?}");
+        for (text, error) in cases {
+            assert_eq!(ZnodePath::parse(text), Err(error), "{text:?}");
         }
         assert_eq!(ZnodePath::parse(&"/a".repeat(40_000)), Err(PathError::TooLong));
     }

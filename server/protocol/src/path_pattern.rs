@@ -1,7 +1,7 @@
 //! Patterns of znode paths: `*` stands for one segment or a part of one, `**` for any number of segments, also none.
 //!
-//! A path is matched segment by segment. The positions in the pattern that it may have reached are the bits of one number, so
-//! the cost is the depth of the path whatever the stars, and a walk over a tree knows which subtrees it can skip.
+//! A path is matched segment by segment. A bit set holds the reachable positions in the pattern, as in an NFA.
+//! Matching never backtracks, and a tree walk can skip subtrees that cannot match.
 
 use std::fmt;
 
@@ -104,7 +104,7 @@ impl PathPattern {
         progress.0 & (1 << self.segments.len()) != 0
     }
 
-    /// The number of bytes that are not stars: the larger, the more specific is the pattern.
+    /// The number of bytes that are not stars. A larger number means a more specific pattern.
     pub fn literal_length(&self) -> usize {
         self.text.segments().map(|segment| segment.replace('*', "").len()).sum()
     }
@@ -159,7 +159,7 @@ pub fn glob_matches(pattern: &str, name: &str) -> bool {
     let Some(mut name) = name.strip_prefix(first) else { return false };
     let mut parts = rest.split('*');
     let last = parts.next_back().unwrap_or_default();
-    // The first occurrence of a part leaves the most room for the next ones, so there is no need to go back.
+    // The first occurrence of a part leaves the most room for the next ones, so there is no need to backtrack.
     for part in parts {
         match name.split_once(part) {
             Some((_, after)) => name = after,

@@ -141,7 +141,7 @@ mod tests {
     fn missed_delta_resubscribes() {
         let mut replica = Replica::default();
         let view = View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 };
-        let (id, declared) = replica.subscribe("demo", view);
+        let (id, subscribe) = replica.subscribe("demo", view);
         let at = RevisionId;
         assert_eq!(
             replica.receive(ServerFrame::Snapshot { id, revision: at(4), content: list(1) }),
@@ -151,9 +151,9 @@ mod tests {
         assert_eq!(replica.receive(next), Received::Changed(id));
         assert_eq!(replica.content(id), Some(&list(2)));
         let after_a_gap = ServerFrame::Delta { id, from: at(10), to: at(11), delta: delta(3) };
-        assert_eq!(replica.receive(after_a_gap), Received::Resubscribe(declared.clone()));
+        assert_eq!(replica.receive(after_a_gap), Received::Resubscribe(subscribe.clone()));
         assert_eq!(replica.content(id), None);
-        assert_eq!(replica.subscribe_frames(), vec![declared]);
+        assert_eq!(replica.subscribe_frames(), vec![subscribe]);
         replica.unsubscribe(id);
         let late = ServerFrame::Snapshot { id, revision: at(12), content: list(9) };
         assert_eq!(replica.receive(late), Received::Ignored);

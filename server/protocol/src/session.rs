@@ -67,17 +67,17 @@ pub enum SourceKind {
     AdminServer,
     /// With the four-letter words.
     FourLetterWords,
-    /// Not at all.
+    /// The server reports no sessions.
     Nothing,
 }
 
 impl Session {
     /// The order of two sessions in a list: those that block the most first, then those that wait, then by age.
     pub fn order(&self, other: &Self) -> Ordering {
-        let place = |session: &Self| {
+        let key = |session: &Self| {
             let (behind, waits) = (session.behind, session.waits.len());
             (std::cmp::Reverse(behind), std::cmp::Reverse(waits), session.since, session.session)
         };
-        place(self).cmp(&place(other))
+        key(self).cmp(&key(other))
     }
 }

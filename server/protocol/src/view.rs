@@ -302,7 +302,7 @@ pub struct SessionList {
     pub sources: Vec<SessionSource>,
 }
 
-/// One session with everything that ends with it.
+/// One session with its locks and ephemeral znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SessionDetail<S = Option<Box<Session>>> {
@@ -329,7 +329,7 @@ pub struct LockMembership {
     pub blocked: u32,
 }
 
-/// Which sessions wait for each other.
+/// The wait-for graph of the sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitGraph {
@@ -374,7 +374,7 @@ pub struct WaitEdge {
     pub since: crate::Timestamp,
     /// Whether the blocker holds the lock. If not, it waits before the waiter.
     pub held: bool,
-    /// Whether it is enough that any blocker releases, as in a semaphore.
+    /// Whether a release by any one blocker unblocks the waiter, as in a semaphore.
     pub any: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Znodes as they are shown.
+//! Znodes with their children and ACLs.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -23,7 +23,7 @@ pub struct Child {
     pub modified: Timestamp,
     /// Its owner, if it is ephemeral.
     pub session: Option<SessionId>,
-    /// The transaction that created it, which tells it from an earlier znode of the same name.
+    /// The transaction that created it, which distinguishes it from an earlier znode of the same name.
     pub czxid: crate::Zxid,
     /// Its data version.
     pub version: i32,
@@ -54,11 +54,11 @@ pub enum ChildSort {
     Number,
     /// The newest first.
     Created,
-    /// The one whose data changed last first.
+    /// The most recently modified first.
     Changed,
     /// The largest first, with everything below it.
     Size,
-    /// The one with the most znodes below it first.
+    /// The most descendants first.
     Descendants,
 }
 
@@ -127,7 +127,7 @@ impl Child {
 }
 
 impl ChildSort {
-    /// More children are always sorted by name.
+    /// Larger directories are always sorted by name.
     pub const MAX_CHILDREN: u32 = 10_000;
 
     /// The ascending sort key. Children with equal keys are sorted by name.

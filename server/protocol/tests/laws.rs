@@ -267,12 +267,12 @@ proptest! {
 
     #[test]
     fn delta_turns_one_content_into_the_other(a in content(), b in content()) {
-        let mut shown = a.clone();
+        let mut replica = a.clone();
         match Delta::between(&a, &b) {
             None => prop_assert_eq!(&a, &b),
             Some(delta) => {
-                shown.apply(delta).unwrap();
-                prop_assert_eq!(shown, b);
+                replica.apply(delta).unwrap();
+                prop_assert_eq!(replica, b);
             }
         }
     }

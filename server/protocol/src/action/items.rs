@@ -122,7 +122,7 @@ pub struct Restore {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
-    /// At most [`Batch::MAX_ACTIONS`], each about another znode.
+    /// At most [`Batch::MAX_ACTIONS`], each on a different znode.
     pub actions: Vec<Action>,
 }
 

@@ -1,4 +1,4 @@
-//! Plans: exactly what an action will do, and what must be true when it does.
+//! Plans: the exact steps of an action, and their preconditions.
 
 use std::collections::BTreeSet;
 
@@ -16,9 +16,9 @@ pub struct Plan {
     /// one more waiter does not invalidate the plan.
     pub digest: String,
     pub action: Action,
-    /// The lock or queue that it is about, or the first of several.
+    /// The affected lock or queue, or the first of several.
     pub subject: ZnodePath,
-    /// The operations in their order. Those of one plan are executed in one transaction.
+    /// The operations of the transaction, in order.
     pub steps: Vec<Step>,
     /// Preconditions. Each is checked again right before the execution.
     pub guards: Vec<PlanMessage>,
@@ -60,27 +60,24 @@ pub enum Step {
     /// Write the znode's own data back to it, before the transaction, and compare the returned stat.
     Touch {
         path: ZnodePath,
-        /// Its data version before.
+        /// The expected data version.
         version: i32,
     },
     /// Delete a znode.
     Delete {
         path: ZnodePath,
-        /// Its data version.
+        /// The expected data version.
         version: i32,
     },
     /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. Curator may listen for it.
     #[serde(rename = "ask")]
     RequestRelease {
         path: ZnodePath,
-        /// Its data version before.
+        /// The expected data version.
         version: i32,
     },
-    /// Create and delete the mark of a consumer in the transaction. That fails if a consumer has the item.
-    TryLock {
-        /// The path of the mark.
-        path: ZnodePath,
-    },
+    /// Create and delete a consumer's lock znode in the transaction. That fails if a consumer has the item.
+    TryLock { path: ZnodePath },
     /// Create a sequential znode with the data and the ACL of another one, and delete the other one.
     Move {
         /// The old znode.
@@ -98,7 +95,7 @@ pub enum Step {
     /// Check the data version.
     Check {
         path: ZnodePath,
-        /// Its data version.
+        /// The expected data version.
         version: i32,
     },
     /// Create a persistent directory without data, if it does not exist.
@@ -134,7 +131,7 @@ pub enum Step {
     /// Replace the data of a znode.
     SetData {
         path: ZnodePath,
-        /// Its data version before.
+        /// The expected data version.
         version: i32,
         /// SHA-256 of the new data, in hexadecimal. The data is in the action, or in the audit log if it is restored.
         sha256: String,
@@ -144,7 +141,7 @@ pub enum Step {
     /// Replace the ACL of a znode. ZooKeeper has no transactions for this, so it is a request of its own.
     SetAcl {
         path: ZnodePath,
-        /// The version of its ACL before.
+        /// The expected ACL version.
         acl_version: i32,
         /// The new ACL.
         acl: Vec<AclEntry>,
@@ -196,7 +193,7 @@ pub struct ExpectedZnode {
 }
 
 impl Plan {
-    /// The code of the guard for an item that may have another znode with the same data.
+    /// The code of the guard for an item that is identified by its data, because its znode may be replaced.
     pub const SAME_DATA_GUARD: &'static str = "same_data";
     /// The code of the warning for a znode of another system. The plan is refused unless a rule of the policy allows the action by name.
     pub const HANDS_OFF_WARNING: &'static str = "hands_off";
@@ -207,7 +204,7 @@ impl Plan {
         self.identities.iter().filter(move |identity| deleted.contains(&identity.path))
     }
 
-    /// Whether it is about an item that is recognised by its data and may have another znode.
+    /// Whether the item is identified by its data instead of its znode.
     pub fn follows_item_data(&self) -> bool {
         self.guards.iter().any(|guard| guard.code == Self::SAME_DATA_GUARD)
     }
@@ -215,14 +212,14 @@ impl Plan {
     /// Removes the password hashes from new ACLs.
     pub fn remove_password_hashes(&mut self) {
         self.action.remove_password_hashes();
-        let written = self.steps.iter_mut().filter_map(|step| match step {
+        let acls = self.steps.iter_mut().filter_map(|step| match step {
             Step::SetAcl { acl, .. } => Some(acl),
             _ => None,
         });
-        written.flatten().for_each(AclEntry::remove_password_hash);
+        acls.flatten().for_each(AclEntry::remove_password_hash);
     }
 
-    /// Whether a confirmation must be typed even if no rule requires it. These actions lose nothing.
+    /// Whether a confirmation must be typed even if no rule requires it. Actions that lose no data are exempt.
     pub fn always_needs_confirmation(&self) -> bool {
         !matches!(self.action, Action::Requeue(_) | Action::Create(_) | Action::SetData(_))
     }
@@ -232,7 +229,7 @@ impl Step {
     /// The data with which a holder is asked to release (Curator, `Revoker.attemptRevoke`).
     pub const REVOKE_MESSAGE: &'static str = "__REVOKE__";
 
-    /// The znode that it creates, without its number if it is sequential. A try-lock creates none that stays.
+    /// The znode that it creates, without its number if it is sequential. `None` for a try-lock.
     pub fn creates(&self) -> Option<&ZnodePath> {
         match self {
             Self::Move { prefix: path, .. }

@@ -1,4 +1,4 @@
-//! Why something was refused.
+//! Refusals and their stable codes.
 
 use serde::{Deserialize, Serialize};
 
@@ -86,7 +86,7 @@ pub enum RefusalCode {
     OwnerAlive,
     /// A znode of the required name exists already.
     Exists,
-    /// Nothing was stored that could be restored.
+    /// The audit log has no snapshot to restore.
     NothingKept,
     /// The recipe does not allow it. The detail says why.
     NotAllowed,

@@ -10,7 +10,7 @@ use crate::{AclEntry, Bytes, ZnodePath};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Create {
-    /// Its path. ZooKeeper appends a number to that of a sequential znode.
+    /// ZooKeeper appends a number if the znode is sequential.
     pub path: ZnodePath,
     #[serde(default)]
     pub data: Bytes,
@@ -18,7 +18,7 @@ pub struct Create {
     pub mode: CreateMode,
 }
 
-/// The type of a new znode. Ephemeral znodes are missing, because they would be deleted when the console's session ends.
+/// The type of a new znode. Ephemeral znodes are not supported, because they would be deleted when the console's session ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -30,7 +30,7 @@ pub enum CreateMode {
     Sequential,
     /// ZooKeeper deletes it some time after its last child was deleted.
     Container,
-    /// ZooKeeper deletes it if it has no children and its data has not changed for so many milliseconds. Servers allow this only with
+    /// ZooKeeper deletes it if it has no children and its data has not changed for this many milliseconds. Servers allow this only with
     /// `extendedTypesEnabled`.
     Ttl(u64),
 }
@@ -43,7 +43,7 @@ pub struct SetData {
     /// The znode, with the version that the operator has seen.
     #[serde(flatten)]
     pub target: Target,
-    /// Its new data, completely.
+    /// The complete new data.
     pub data: Bytes,
 }
 
