@@ -77,7 +77,7 @@ pub struct RowChanges<T> {
 
 /// A delta does not fit a content. The client must subscribe again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the change does not fit the view that it is for")]
+#[error("the delta belongs to another kind of view")]
 pub struct DeltaMismatch;
 
 impl Delta {

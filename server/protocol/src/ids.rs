@@ -86,11 +86,11 @@ impl fmt::Display for RevisionId {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseIdError {
-    #[error("a zxid is a decimal number of 64 bits")]
+    #[error("a zxid must be a 64-bit decimal number")]
     Zxid,
-    #[error("a session id is 0x and up to 16 hexadecimal digits")]
+    #[error("a session id must be 0x followed by up to 16 hexadecimal digits")]
     SessionId,
-    #[error("a time is written as RFC 3339, as 2026-01-31T12:00:00.000Z")]
+    #[error("a time must be in RFC 3339 format, for example 2026-01-31T12:00:00.000Z")]
     Timestamp,
 }
 

@@ -12,15 +12,15 @@ pub struct ZnodePath(Arc<str>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
-    #[error("a znode path starts with '/'")]
+    #[error("a znode path must start with '/'")]
     NotAbsolute,
-    #[error("a znode path has no empty segment and no '/' at its end")]
+    #[error("a znode path must not contain '//' or end with '/'")]
     EmptySegment,
-    #[error("a znode path has no '.' or '..' segment")]
+    #[error("a znode path must not contain a '.' or '..' segment")]
     Relative,
-    #[error("a znode path has no control or private-use character")]
+    #[error("a znode path must not contain control or private-use characters")]
     Character,
-    #[error("a znode path is at most {} bytes long", ZnodePath::MAX_BYTES)]
+    #[error("a znode path must be at most {} bytes long", ZnodePath::MAX_BYTES)]
     TooLong,
 }
 
