@@ -66,12 +66,12 @@ mod tests {
 
     #[test]
     fn release_is_found_in_both_layouts() {
-        for place in ["lib", "."] {
+        for folder in ["lib", "."] {
             let home = tempfile::tempdir().unwrap();
             fs::create_dir(home.path().join("lib")).unwrap();
             fs::write(home.path().join("lib/zookeeper-jute-3.9.3.jar"), "").unwrap();
             assert!(matches!(in_distribution(home.path()), Err(Error::NoZooKeeperIn(_))));
-            fs::write(home.path().join(place).join("zookeeper-3.9.3.jar"), "").unwrap();
+            fs::write(home.path().join(folder).join("zookeeper-3.9.3.jar"), "").unwrap();
             let found = in_distribution(home.path()).unwrap();
             assert!(found.to_string_lossy().contains("lib/*"));
         }

@@ -1,4 +1,4 @@
-//! The log of what the demo's clients do. The tests compare it with what the console shows.
+//! The event log of the demo's clients. The tests compare it with the console's views.
 
 use std::fs::File;
 use std::io::Write as _;

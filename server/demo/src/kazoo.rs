@@ -16,10 +16,10 @@ pub(crate) struct KazooClients {
 }
 
 impl KazooClients {
-    /// Errors: a text for the user.
+    /// The error is a message for the user.
     pub(crate) async fn start(options: &Options) -> Result<Self, String> {
         let options = options.clone();
-        // It waits for a process.
+        // The import check blocks.
         let spawned = tokio::task::spawn_blocking(move || Self::spawn(&options)).await;
         spawned.unwrap_or_else(|error| Err(error.to_string())).map_err(|reason| {
             format!(

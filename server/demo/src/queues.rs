@@ -52,12 +52,12 @@ pub(crate) fn start(clients: &Clients) {
     });
 }
 
-async fn produce(client: &Client, queue: &str, what: &str, interval: Duration) -> Result<(), Error> {
+async fn produce(client: &Client, queue: &str, field: &str, interval: Duration) -> Result<(), Error> {
     client.create_directory(queue).await?;
     for number in 1_u64.. {
         let depth = client.zookeeper.check_stat(queue).await?.map_or(0, |stat| stat.num_children);
         if depth < MAX_DEPTH {
-            put(client, queue, &format!(r#"{{"{what}":{number},"from":"{}"}}"#, client.name)).await?;
+            put(client, queue, &format!(r#"{{"{field}":{number},"from":"{}"}}"#, client.name)).await?;
         }
         tokio::time::sleep(interval).await;
     }
@@ -73,10 +73,15 @@ async fn put(client: &Client, queue: &str, item: &str) -> Result<(), Error> {
     Ok(())
 }
 
-async fn consume(client: &Client, queue: &str, locks: Option<&str>, work: Duration) -> Result<(), Error> {
+async fn consume(
+    client: &Client,
+    queue: &str,
+    locks: Option<&str>,
+    work_time: Duration,
+) -> Result<(), Error> {
     client.create_directory(queue).await?;
     loop {
-        if !consume_one(client, queue, locks, work).await? {
+        if !consume_one(client, queue, locks, work_time).await? {
             let (children, _, watcher) = client.zookeeper.get_and_watch_children(queue).await?;
             if children.is_empty() {
                 watcher.changed().await;
@@ -96,7 +101,7 @@ async fn consume_one(
     client: &Client,
     queue: &str,
     locks: Option<&str>,
-    work: Duration,
+    work_time: Duration,
 ) -> Result<bool, Error> {
     let zookeeper = &client.zookeeper;
     let mut names = zookeeper.list_children(queue).await?;
@@ -112,7 +117,7 @@ async fn consume_one(
                 Err(error) => return Err(error),
             }
         }
-        let result = process(client, queue, &item, lock.is_some(), work).await;
+        let result = process(client, queue, &item, lock.is_some(), work_time).await;
         if let Some(lock) = &lock {
             match zookeeper.delete(lock, None).await {
                 Ok(()) | Err(Error::NoNode) => {}
@@ -134,7 +139,7 @@ async fn process(
     queue: &str,
     item: &str,
     locked: bool,
-    work: Duration,
+    work_time: Duration,
 ) -> Result<(), Error> {
     let zookeeper = &client.zookeeper;
     let (data, _) = zookeeper.get_data(item).await?;
@@ -145,7 +150,7 @@ async fn process(
         zookeeper.delete(item, None).await?;
     }
     client.log_item("took", queue, item);
-    tokio::time::sleep(work).await;
+    tokio::time::sleep(work_time).await;
     if fails {
         let options = CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
         let mut writer = zookeeper.new_multi_writer();

@@ -72,7 +72,7 @@ impl Workload {
         Self { stop, tasks, kazoo: KazooClients::start(&options).await }
     }
 
-    /// Why there are no kazoo clients, if so.
+    /// The error message if the kazoo clients did not start.
     pub fn missing_kazoo(&self) -> Option<&str> {
         self.kazoo.as_ref().err().map(String::as_str)
     }

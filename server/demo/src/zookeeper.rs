@@ -33,7 +33,7 @@ pub struct Options {
     pub java: Vec<String>,
     /// Session timeouts are between 2 and 20 ticks.
     pub tick_ms: u32,
-    /// The id in an ensemble, whose `server.N=` lines belong into `extra`.
+    /// The id in an ensemble, whose `server.N=` lines go in `extra`.
     pub my_id: Option<u8>,
     /// More lines for `zoo.cfg`. They override the default ones.
     pub extra: Vec<String>,
@@ -75,8 +75,8 @@ pub enum Error {
          libjetty9-java`)"
     )]
     NoServletApi,
-    #[error("{doing}: {source}")]
-    Io { doing: &'static str, source: io::Error },
+    #[error("{context}: {source}")]
+    Io { context: &'static str, source: io::Error },
     #[error("ZooKeeper exited during its start; the end of its log:\n{0}")]
     Exited(String),
     #[error("ZooKeeper did not answer within {limit} seconds; the end of its log:\n{0}", limit = START_TIMEOUT.as_secs())]
@@ -104,7 +104,7 @@ impl PrivateZooKeeper {
             let directory = tempfile::Builder::new()
                 .prefix("zooscope-zookeeper-")
                 .tempdir()
-                .map_err(|source| Error::Io { doing: "making ZooKeeper's data directory", source })?;
+                .map_err(|source| Error::Io { context: "making ZooKeeper's data directory", source })?;
             let port = match options.port {
                 Some(port) => port,
                 None => free_port(options.address)?,
@@ -213,11 +213,11 @@ impl PrivateZooKeeper {
     }
 
     fn write_configuration(&self) -> Result<(), Error> {
-        let failed = |source| Error::Io { doing: "writing ZooKeeper's configuration", source };
+        let io_error = |source| Error::Io { context: "writing ZooKeeper's configuration", source };
         let data = self.directory().join("data");
-        fs::create_dir(&data).map_err(failed)?;
+        fs::create_dir(&data).map_err(io_error)?;
         if let Some(id) = self.options.my_id {
-            fs::write(data.join("myid"), id.to_string()).map_err(failed)?;
+            fs::write(data.join("myid"), id.to_string()).map_err(io_error)?;
         }
         let mut lines = vec![
             format!("tickTime={}", self.options.tick_ms),
@@ -240,18 +240,18 @@ impl PrivateZooKeeper {
         let key = |line: &str| line.split('=').next().unwrap_or_default().trim().to_owned();
         lines.retain(|line| !self.options.extra.iter().any(|extra| key(extra) == key(line)));
         lines.extend(self.options.extra.iter().cloned());
-        fs::write(self.directory().join("zoo.cfg"), lines.join("\n") + "\n").map_err(failed)
+        fs::write(self.directory().join("zoo.cfg"), lines.join("\n") + "\n").map_err(io_error)
     }
 
     /// Starts the process and waits until it serves.
     async fn run(&mut self) -> Result<(), Error> {
-        let failed = |source| Error::Io { doing: "opening ZooKeeper's log", source };
+        let io_error = |source| Error::Io { context: "opening ZooKeeper's log", source };
         let log = File::options()
             .create(true)
             .append(true)
             .open(self.directory().join("zookeeper.log"))
-            .map_err(failed)?;
-        let errors = log.try_clone().map_err(failed)?;
+            .map_err(io_error)?;
+        let errors = log.try_clone().map_err(io_error)?;
         let mut command = Command::new(find_java());
         command
             .arg(format!("-Xmx{}m", self.options.heap_mib))
@@ -276,21 +276,21 @@ impl PrivateZooKeeper {
         let child =
             Child::spawn_in(&mut command, self.directory()).map_err(|source| match source.kind() {
                 io::ErrorKind::NotFound => Error::NoJava,
-                _ => Error::Io { doing: "starting java", source },
+                _ => Error::Io { context: "starting java", source },
             })?;
         self.child = Some(child);
-        let limit = Instant::now() + START_TIMEOUT;
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             // The answer contains "Mode:" once the server serves. Another process may have taken the port, so check this one too.
-            let answers = self.four_letter_word("srvr").await.is_ok_and(|answer| answer.contains("Mode:"));
+            let is_serving = self.four_letter_word("srvr").await.is_ok_and(|answer| answer.contains("Mode:"));
             if !self.is_running() {
                 self.child = None;
                 return Err(Error::Exited(self.log()));
             }
-            if answers {
+            if is_serving {
                 return Ok(());
             }
-            if Instant::now() > limit {
+            if Instant::now() > deadline {
                 self.child = None;
                 return Err(Error::NotReady(self.log()));
             }
@@ -300,7 +300,7 @@ impl PrivateZooKeeper {
 }
 
 fn not_running() -> io::Error {
-    io::Error::new(io::ErrorKind::NotConnected, "ZooKeeper does not run")
+    io::Error::new(io::ErrorKind::NotConnected, "ZooKeeper is not running")
 }
 
 fn find_java() -> PathBuf {
@@ -315,7 +315,7 @@ pub fn free_port(address: IpAddr) -> Result<u16, Error> {
     TcpListener::bind((address, 0))
         .and_then(|listener| listener.local_addr())
         .map(|address| address.port())
-        .map_err(|source| Error::Io { doing: "looking for a free port", source })
+        .map_err(|source| Error::Io { context: "looking for a free port", source })
 }
 
 #[cfg(test)]
