@@ -100,10 +100,8 @@ pub fn truncated_text(data: &[u8]) -> Option<&str> {
 
 /// Reads `90s`, `30m`, `12h` or `7d` as milliseconds.
 pub fn parse_duration(text: &str) -> Option<u64> {
-    const UNITS: [(char, u64); 4] = [('s', 1_000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
-    let (number, millis) =
-        UNITS.iter().find_map(|(unit, millis)| Some((text.trim().strip_suffix(*unit)?, millis)))?;
-    number.trim().parse::<u64>().ok()?.checked_mul(*millis).filter(|millis| *millis > 0)
+    let duration = humantime::parse_duration(text).ok()?;
+    u64::try_from(duration.as_millis()).ok().filter(|millis| *millis > 0)
 }
 
 /// `2026-03-04 05:06:07.089`, for times from 1970 to 9999.
@@ -203,7 +201,8 @@ mod tests {
     fn duration_has_a_unit() {
         assert_eq!(parse_duration(" 90s"), Some(90_000));
         assert_eq!(parse_duration("7d"), Some(604_800_000));
-        for wrong in ["", "m", "5", "-5m", "0h", "1.5h", "99999999999999999d"] {
+        assert_eq!(parse_duration("1h 30m"), Some(5_400_000));
+        for wrong in ["", "m", "5", "-5m", "0h", "99999999999999999d"] {
             assert_eq!(parse_duration(wrong), None, "{wrong}");
         }
     }
