@@ -133,7 +133,7 @@ async fn search_is_limited() {
         ("a size:many", "character 3"),
         ("/(/", "unclosed group"),
         (r"/\w{9999}/", "too large"),
-        ("path:app", "starts with '/'"),
+        ("path:app", "must start with '/'"),
         (&"a".repeat(1_025), "1024 bytes"),
     ] {
         let problem = vic.get(&address(query)).await.problem();

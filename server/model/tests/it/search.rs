@@ -111,7 +111,7 @@ fn invalid_term_is_named_by_position() {
     for (query, position, reason) in [
         ("größe size:large", 7, "write a number"),
         ("size:>99999999999999m", 1, "write a number"),
-        ("a b path:app", 5, "starts with '/'"),
+        ("a b path:app", 5, "must start with '/'"),
         ("older:soon", 1, "write an age"),
         (" owner:12", 2, "0x"),
         ("/(/", 1, "unclosed group"),
