@@ -64,7 +64,7 @@ impl Journal {
         let start = all.partition_point(|event| event.seq <= after);
         let matching = all.range(start..).filter(|event| matches_path(event, path) && is_visible(event));
         let events = matching.take(limit).cloned().collect();
-        JournalPage { events, dropped: oldest.saturating_sub(after + 1), newest: *self.newest.borrow() }
+        JournalPage { events, dropped: (oldest - 1).saturating_sub(after), newest: *self.newest.borrow() }
     }
 
     /// The newest `limit` events of those at or below `path` that `is_visible` accepts.
@@ -111,6 +111,7 @@ mod tests {
         assert_eq!((page.dropped, page.newest), (2, 5));
         assert_eq!(journal.page(3, None, 10, |_| true).dropped, 0);
         assert_eq!(journal.page(1, None, 1, |_| true).dropped, 1);
+        assert_eq!(journal.page(u64::MAX, None, 1, |_| true).dropped, 0);
         let one = ZnodePath::parse("/q/4").unwrap();
         assert_eq!(journal.latest(Some(&one), 10, |_| true).events.len(), 1);
         assert_eq!(
