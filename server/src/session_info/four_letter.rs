@@ -4,8 +4,7 @@
 //! The formats are those of ZooKeeper 3.4 to 3.9.
 
 use chrono::NaiveDateTime;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use super::responses::{
@@ -14,68 +13,60 @@ use super::responses::{
 };
 use crate::zookeeper::Server;
 
-/// Queries one server.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct FourLetterWords<'a>(pub(super) &'a Server);
+/// The connections of the server that have a session.
+pub(super) async fn connections(server: &Server) -> Result<Vec<ClientConnection>, QueryError> {
+    let mut connections = None;
+    query(server, "cons", MAX_ANSWER_MIB, |line| push_connection(&mut connections, line)).await?;
+    connections.ok_or(QueryError::InvalidAnswer)
+}
 
-impl FourLetterWords<'_> {
-    /// The connections of this server that have a session.
-    pub(super) async fn connections(self) -> Result<Vec<ClientConnection>, QueryError> {
-        let mut parser = ConnectionsParser::default();
-        self.query("cons", MAX_ANSWER_MIB, |line| parser.push_line(line)).await?;
-        parser.finish().ok_or(QueryError::InvalidAnswer)
+/// The sessions of the ensemble.
+pub(super) async fn dump(server: &Server) -> Result<SessionDump, QueryError> {
+    let mut parser = DumpParser::default();
+    query(server, "dump", MAX_ANSWER_MIB, |line| parser.push_line(line)).await?;
+    parser.finish().ok_or(QueryError::InvalidAnswer)
+}
+
+/// The watches on the server that match the filter.
+pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Watchers, QueryError> {
+    let mut total = None;
+    match query(server, "wchs", 1, |line| total = total.or(total_watches(line))).await {
+        Ok(()) | Err(QueryError::NotAllowed) => {}
+        Err(error) => return Err(error),
     }
-
-    /// The sessions of the ensemble.
-    pub(super) async fn dump(self) -> Result<SessionDump, QueryError> {
-        let mut parser = DumpParser::default();
-        self.query("dump", MAX_ANSWER_MIB, |line| parser.push_line(line)).await?;
-        parser.finish().ok_or(QueryError::InvalidAnswer)
+    if let Some(total) = total.filter(|total| *total > MAX_WATCHES) {
+        return Err(QueryError::TooManyWatches(total));
     }
+    let mut parser = WatchesParser::new(filter);
+    query(server, "wchp", MAX_WATCHES_ANSWER_MIB, |line| parser.push_line(line)).await?;
+    parser.finish().ok_or(QueryError::InvalidAnswer)
+}
 
-    /// The watches on this server that match the filter.
-    pub(super) async fn watches(self, filter: &WatchFilter) -> Result<Watchers, QueryError> {
-        let mut total = None;
-        match self.query("wchs", 1, |line| total = total.or(total_watches(line))).await {
-            Ok(()) | Err(QueryError::NotAllowed) => {}
-            Err(error) => return Err(error),
+/// Passes on each line of the answer, so that a long answer takes little memory.
+async fn query(
+    server: &Server,
+    word: &str,
+    max_mib: usize,
+    mut on_line: impl FnMut(&str),
+) -> Result<(), QueryError> {
+    let unreachable = |_| QueryError::Unreachable;
+    let answer = server.send_word(word, max_mib as u64 * 1024 * 1024).await;
+    let mut answer = BufReader::new(answer.map_err(unreachable)?);
+    let mut bytes = Vec::new();
+    let mut first = true;
+    while answer.read_until(b'\n', &mut bytes).await.map_err(unreachable)? > 0 {
+        let line = String::from_utf8_lossy(&bytes);
+        let line = line.trim_end_matches(['\n', '\r']);
+        if std::mem::take(&mut first) {
+            check_first_line(line)?;
         }
-        if let Some(total) = total.filter(|total| *total > MAX_WATCHES) {
-            return Err(QueryError::TooManyWatches(total));
-        }
-        let mut parser = WatchesParser::new(filter);
-        self.query("wchp", MAX_WATCHES_ANSWER_MIB, |line| parser.push_line(line)).await?;
-        parser.finish().ok_or(QueryError::InvalidAnswer)
+        on_line(line);
+        bytes.clear();
     }
-
-    /// Passes on each line of the answer, so that a long answer takes little memory.
-    async fn query(
-        self,
-        word: &str,
-        max_mib: usize,
-        mut on_line: impl FnMut(&str),
-    ) -> Result<(), QueryError> {
-        let unreachable = |_| QueryError::Unreachable;
-        let mut stream =
-            TcpStream::connect((self.0.host.as_str(), self.0.port)).await.map_err(unreachable)?;
-        stream.write_all(word.as_bytes()).await.map_err(unreachable)?;
-        let mut answer = BufReader::new(stream.take(max_mib as u64 * 1024 * 1024));
-        let mut bytes = Vec::new();
-        let mut first = true;
-        while answer.read_until(b'\n', &mut bytes).await.map_err(unreachable)? > 0 {
-            let line = String::from_utf8_lossy(&bytes);
-            let line = line.trim_end_matches(['\n', '\r']);
-            if std::mem::take(&mut first) {
-                check_first_line(line)?;
-            }
-            on_line(line);
-            bytes.clear();
-        }
-        match (first, answer.into_inner().limit()) {
-            (true, _) => Err(QueryError::Unreachable),
-            (_, 0) => Err(QueryError::AnswerTooLong(max_mib)),
-            _ => Ok(()),
-        }
+    match (first, answer.into_inner().limit()) {
+        (true, _) => Err(QueryError::Unreachable),
+        (_, 0) => Err(QueryError::AnswerTooLong(max_mib)),
+        _ => Ok(()),
     }
 }
 
@@ -90,24 +81,11 @@ fn check_first_line(line: &str) -> Result<(), QueryError> {
     }
 }
 
-/// Parses `cons`, one connection a line (`ServerCnxn.dumpConnectionInfo`). The answer lists at least the connection of this query,
-/// which has no session.
-#[derive(Debug, Default)]
-struct ConnectionsParser {
-    connections: Vec<ClientConnection>,
-    is_valid: bool,
-}
-
-impl ConnectionsParser {
-    fn push_line(&mut self, line: &str) {
-        if let Some(connection) = parse_connection(line) {
-            self.is_valid = true;
-            self.connections.extend(connection);
-        }
-    }
-
-    fn finish(self) -> Option<Vec<ClientConnection>> {
-        self.is_valid.then_some(self.connections)
+/// Parses a line of `cons` (`ServerCnxn.dumpConnectionInfo`). `connections` stays `None` until a line is valid. ZooKeeper lists at least
+/// the connection of this query, which has no session.
+fn push_connection(connections: &mut Option<Vec<ClientConnection>>, line: &str) {
+    if let Some(connection) = parse_connection(line) {
+        connections.get_or_insert_default().extend(connection);
     }
 }
 
@@ -175,9 +153,7 @@ impl DumpParser {
         if let Some((_, date)) = line.split_once(" expire at ") {
             self.expiry = parse_java_date(date.trim_end_matches(':'));
         } else if let Some(session) = line.strip_prefix('\t').and_then(|id| id.trim().parse().ok()) {
-            if let Some(expiry) = self.expiry {
-                self.dump.expiries.insert(session, expiry);
-            }
+            self.dump.expiries.extend(self.expiry.map(|expiry| (session, expiry)));
         } else if let Some((session, timeout)) = line.split_once('\t')
             && let Ok(session) = session.parse()
             && let Some(Ok(timeout)) = timeout.strip_suffix("ms").map(str::parse)
@@ -191,12 +167,8 @@ impl DumpParser {
 fn parse_dump_connection(line: &str) -> Option<ClientConnection> {
     let (client, session) = line.trim().strip_prefix("ip: ")?.split_once(" sessionId: ")?;
     let session = session.parse().ok().filter(|session: &SessionId| session.0 != 0)?;
-    Some(ClientConnection {
-        session,
-        client: normalize_address(client)?,
-        timeout_ms: None,
-        last_operation: None,
-    })
+    let client = normalize_address(client)?;
+    Some(ClientConnection { session, client, timeout_ms: None, last_operation: None })
 }
 
 /// Parses a date as `java.util.Date.toString` writes it, `Mon Nov 23 22:19:59 UTC 2026`, and ignores the time zone, whose name is
@@ -246,7 +218,10 @@ fn total_watches(line: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use proptest::prelude::*;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -255,15 +230,13 @@ mod tests {
     /// Whether the parser of each word accepts the text.
     fn accepted_by(text: &str) -> (bool, bool, bool) {
         let filter = WatchFilter { chroot: ZnodePath::root(), locks: vec![ZnodePath::root()] };
-        let mut connections = ConnectionsParser::default();
         let mut dump = DumpParser::default();
         let mut watches = WatchesParser::new(&filter);
         for line in text.lines() {
-            connections.push_line(line);
             dump.push_line(line);
             watches.push_line(line);
         }
-        (connections.finish().is_some(), dump.finish().is_some(), watches.finish().is_some())
+        (parse_connections(text).is_some(), dump.finish().is_some(), watches.finish().is_some())
     }
 
     #[test]
@@ -309,25 +282,23 @@ mod tests {
             (b"", QueryError::Unreachable),
         ] {
             let server = start_server(answer.to_vec()).await;
-            let words = FourLetterWords(&server);
             let filter = WatchFilter { chroot: ZnodePath::root(), locks: Vec::new() };
-            assert_eq!(words.connections().await, Err(error));
-            assert_eq!(words.dump().await, Err(error));
-            assert_eq!(words.watches(&filter).await, Err(error));
+            assert_eq!(connections(&server).await, Err(error));
+            assert_eq!(dump(&server).await, Err(error));
+            assert_eq!(watches(&server, &filter).await, Err(error));
         }
     }
 
     #[tokio::test]
     async fn endless_answer_is_rejected() {
         let server = start_server(vec![b'x'; 17 * 1024 * 1024]).await;
-        let words = FourLetterWords(&server);
-        assert_eq!(words.dump().await, Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB)));
+        assert_eq!(dump(&server).await, Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB)));
     }
 
     fn parse_connections(text: &str) -> Option<Vec<ClientConnection>> {
-        let mut connections = ConnectionsParser::default();
-        text.lines().for_each(|line| connections.push_line(line));
-        connections.finish()
+        let mut connections = None;
+        text.lines().for_each(|line| push_connection(&mut connections, line));
+        connections
     }
 
     #[test]
@@ -367,39 +338,35 @@ mod tests {
         dump.finish().expect(name)
     }
 
-    fn expiries(dump: &SessionDump) -> Vec<(String, i64)> {
-        dump.expiries.iter().map(|(session, at)| (format!("{:x}", session.0), *at)).collect()
-    }
-
     fn format_connections(dump: &SessionDump) -> Vec<String> {
         let connections = dump.connections.iter().flatten();
         connections.map(|connection| format!("{:x} {}", connection.session.0, connection.client)).collect()
     }
 
-    fn hex<T: Copy>(pairs: &[(&str, T)]) -> Vec<(String, T)> {
-        pairs.iter().map(|(session, at)| ((*session).to_owned(), *at)).collect()
+    fn by_session<T: Copy>(pairs: &[(i64, T)]) -> BTreeMap<SessionId, T> {
+        pairs.iter().map(|(session, value)| (SessionId(*session), *value)).collect()
     }
 
     #[test]
     fn standalone_server_reports_expiries() {
         let old = parse_dump("zk-3.4.14/4lw-dump.txt");
         let expected = [
-            ("1000038be680000", 3_743_000),
-            ("1000038be680001", 3_733_000),
-            ("1000038be680002", 3_733_000),
-            ("1000038be680003", 3_734_000),
+            (0x1000038be680000, 3_743_000),
+            (0x1000038be680001, 3_733_000),
+            (0x1000038be680002, 3_733_000),
+            (0x1000038be680003, 3_734_000),
         ];
-        assert_eq!(expiries(&old), hex(&expected));
+        assert_eq!(old.expiries, by_session(&expected));
         assert_eq!(old.connections, None);
         let dump = parse_dump("zk-3.8.0/4lw-dump.txt");
         let at = 1_795_472_399_000;
         let expected = [
-            ("10000097ebb0146", at + 10_000),
-            ("10000097ebb0147", at),
-            ("10000097ebb0148", at),
-            ("10000097ebb0149", at + 1_000),
+            (0x10000097ebb0146, at + 10_000),
+            (0x10000097ebb0147, at),
+            (0x10000097ebb0148, at),
+            (0x10000097ebb0149, at + 1_000),
         ];
-        assert_eq!(expiries(&dump), hex(&expected));
+        assert_eq!(dump.expiries, by_session(&expected));
         assert_eq!(
             format_connections(&dump),
             [
@@ -422,18 +389,16 @@ mod tests {
         for follower in ["server1", "server2"] {
             let dump = parse_dump(&format!("zk-3.8.0-ensemble/{follower}-follower-4lw-dump.txt"));
             assert!(dump.expiries.is_empty());
-            let timeouts: Vec<_> =
-                dump.timeouts.iter().map(|(session, ms)| (format!("{:x}", session.0), *ms)).collect();
             let expected =
-                [("1000025fb8e0000", 10_000), ("2000025fb8e0000", 10_000), ("3000025fba20000", 10_000)];
-            assert_eq!(timeouts, hex(&expected));
+                [(0x1000025fb8e0000, 10_000), (0x2000025fb8e0000, 10_000), (0x3000025fba20000, 10_000)];
+            assert_eq!(dump.timeouts, by_session(&expected));
             assert_eq!(format_connections(&dump).len(), 1);
         }
         let dump = parse_dump("zk-3.8.0-ensemble/server3-leader-4lw-dump.txt");
         let at = 1_795_472_445_000;
         let expected =
-            [("1000025fb8e0000", at), ("2000025fb8e0000", at + 1_000), ("3000025fba20000", at + 1_000)];
-        assert_eq!(expiries(&dump), hex(&expected));
+            [(0x1000025fb8e0000, at), (0x2000025fb8e0000, at + 1_000), (0x3000025fba20000, at + 1_000)];
+        assert_eq!(dump.expiries, by_session(&expected));
         assert_eq!(format_connections(&dump), ["3000025fba20000 127.0.0.1:41918"]);
     }
 

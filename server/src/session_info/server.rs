@@ -7,7 +7,7 @@ use zooscope_protocol::{SessionSource, SourceKind};
 
 use super::QueryCounts;
 use super::admin_server::{AdminClient, AdminServer};
-use super::four_letter::FourLetterWords;
+use super::four_letter;
 use super::responses::{ClientConnection, QueryError, SessionDump, WatchFilter, Watchers};
 use crate::config::Cluster;
 use crate::zookeeper::Server;
@@ -91,34 +91,24 @@ impl PolledServer {
     /// Queries connections and sessions.
     pub(super) async fn sessions(&mut self) -> ServerAnswer {
         let mut at = Instant::now();
-        let (mut connections, mut dump) = (None, None);
-        let mut by = SourceKind::AdminServer;
-        let mut problem = None;
-        let admin_answers = self.query_admin().await;
-        match admin_answers {
-            Some((Ok(admin_connections), Ok(admin_dump))) => {
-                (connections, dump) = (Some(admin_connections), Some(admin_dump));
-            }
-            _ if self.uses_four_letter_words => {
-                at = Instant::now();
-                by = SourceKind::FourLetterWords;
-                let words = FourLetterWords(&self.server);
-                let answers = tokio::join!(self.query(words.connections()), self.query(words.dump()));
-                let errors = [("cons", answers.0.as_ref().err()), ("dump", answers.1.as_ref().err())];
-                let errors: Vec<_> =
-                    errors.into_iter().filter_map(|(word, error)| Some((word, *error?))).collect();
-                problem = (!errors.is_empty()).then(|| self.describe_problem(&errors));
-                dump = answers.1.ok();
-                // Since 3.5, `dump` lists the connections too, without timeouts and operations.
-                connections =
-                    answers.0.ok().or_else(|| dump.as_ref().and_then(|dump| dump.connections.clone()));
-            }
-            answers => {
-                problem = Some(self.describe_problem(&[]));
-                if let Some((admin_connections, admin_dump)) = answers {
-                    (connections, dump) = (admin_connections.ok(), admin_dump.ok());
-                }
-            }
+        let (mut connections, mut dump) = self.query_admin().await.unwrap_or_default();
+        let (mut by, mut problem) = (SourceKind::AdminServer, None);
+        let is_complete = connections.is_some() && dump.is_some();
+        if !is_complete && self.uses_four_letter_words {
+            (at, by) = (Instant::now(), SourceKind::FourLetterWords);
+            let (cons_answer, dump_answer) = tokio::join!(
+                self.query(four_letter::connections(&self.server)),
+                self.query(four_letter::dump(&self.server))
+            );
+            let errors = [("cons", cons_answer.as_ref().err()), ("dump", dump_answer.as_ref().err())];
+            let errors: Vec<_> =
+                errors.into_iter().filter_map(|(word, error)| Some((word, *error?))).collect();
+            problem = (!errors.is_empty()).then(|| self.describe_problem(&errors));
+            dump = dump_answer.ok();
+            // Since 3.5, `dump` lists the connections too, without timeouts and operations.
+            connections = cons_answer.ok().or_else(|| dump.as_ref()?.connections.clone());
+        } else if !is_complete {
+            problem = Some(self.describe_problem(&[]));
         }
         if connections.is_none() && dump.is_none() {
             by = SourceKind::Nothing;
@@ -134,7 +124,7 @@ impl PolledServer {
                 ("watches_by_path", self.query(AdminServer { client, url }.watches(filter)).await)
             }
             _ if self.uses_four_letter_words => {
-                ("wchp", self.query(FourLetterWords(&self.server).watches(filter)).await)
+                ("wchp", self.query(four_letter::watches(&self.server, filter)).await)
             }
             _ => return Err("The watches are unknown.".to_owned()),
         };
@@ -148,9 +138,7 @@ impl PolledServer {
     }
 
     /// Returns `None` if the AdminServer is turned off, unavailable or another server's.
-    async fn query_admin(
-        &mut self,
-    ) -> Option<(Result<Vec<ClientConnection>, QueryError>, Result<SessionDump, QueryError>)> {
+    async fn query_admin(&mut self) -> Option<(Option<Vec<ClientConnection>>, Option<SessionDump>)> {
         let admin = self.admin.as_ref()?;
         if let AdminStatus::Unavailable(since, _) = admin.status
             && self.uses_four_letter_words
@@ -179,7 +167,7 @@ impl PolledServer {
                 AdminStatus::Unavailable(Instant::now(), AdminProblem::QueryFailed(*error))
             }
         });
-        Some(answers)
+        Some((answers.0.ok(), answers.1.ok()))
     }
 
     fn set_admin_status(&mut self, status: AdminStatus) {

@@ -1,9 +1,11 @@
 //! Where an ensemble is, and how to connect to it.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fmt, io};
 
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Take};
+use tokio::net::TcpStream;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
@@ -144,6 +146,13 @@ impl Server {
         if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
     }
 
+    /// Sends a four-letter word to the client port. The server answers and closes the connection.
+    pub async fn send_word(&self, word: &str, max_answer_bytes: u64) -> io::Result<Take<TcpStream>> {
+        let mut stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
+        stream.write_all(word.as_bytes()).await?;
+        Ok(stream.take(max_answer_bytes))
+    }
+
     fn parse(text: &str) -> Result<Self, ConnectStringError> {
         let text = text.trim();
         let (tls, address) = match text.split_once("://") {
@@ -155,10 +164,7 @@ impl Server {
         let (name, port) = match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             Some((name, "")) => (name, None),
             Some((name, port)) => (name, Some(port.strip_prefix(':').unwrap_or_default())),
-            None => match address.split_once(':') {
-                Some((name, port)) => (name, Some(port)),
-                None => (address, None),
-            },
+            None => address.split_once(':').map_or((address, None), |(name, port)| (name, Some(port))),
         };
         if name.is_empty() {
             return Err(ConnectStringError::NoHost(text.to_owned()));
@@ -168,14 +174,10 @@ impl Server {
         if !name.chars().all(is_host_character) {
             return Err(ConnectStringError::InvalidHost(text.to_owned()));
         }
-        let port = match port {
-            None => ConnectString::DEFAULT_PORT,
-            Some(port) => match port.parse() {
-                Ok(port @ 1..) => port,
-                _ => return Err(ConnectStringError::InvalidPort(text.to_owned())),
-            },
-        };
-        Ok(Self { host: name.to_owned(), port, tls })
+        match port.map_or(Ok(ConnectString::DEFAULT_PORT), str::parse) {
+            Ok(port @ 1..) => Ok(Self { host: name.to_owned(), port, tls }),
+            _ => Err(ConnectStringError::InvalidPort(text.to_owned())),
+        }
     }
 }
 

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
 use super::{ConnectString, Server};
@@ -31,14 +30,10 @@ async fn query(server: &Server) -> Option<String> {
     if server.tls {
         return None;
     }
-    let answer = async {
-        let mut stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
-        stream.write_all(b"srvr").await?;
-        let mut answer = String::new();
-        stream.take(MAX_ANSWER_BYTES).read_to_string(&mut answer).await?;
-        Ok::<_, std::io::Error>(answer)
-    };
-    timeout(TIMEOUT, answer).await.ok()?.ok()
+    let mut answer = String::new();
+    let read = async { server.send_word("srvr", MAX_ANSWER_BYTES).await?.read_to_string(&mut answer).await };
+    timeout(TIMEOUT, read).await.ok()?.ok()?;
+    Some(answer)
 }
 
 fn parse_version(answer: &str) -> Option<String> {
