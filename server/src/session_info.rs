@@ -30,7 +30,6 @@ pub use demand::Demand;
 use crate::clock;
 use crate::config::Cluster;
 use crate::mirror::Mirror;
-use admin_server::AdminClient;
 use demand::RequestedInfo;
 use merge::{OwnSession, SessionMerger};
 use responses::{WatchFilter, Watchers, belongs_to_lock};
@@ -97,17 +96,13 @@ impl SessionPoller {
         counts: &QueryCounts,
     ) -> (Self, watch::Receiver<Arc<SessionReport>>) {
         let (reports, receiver) = watch::channel(Arc::default());
-        let client = AdminClient::default();
         let connect = &cluster.mirror_access.connect;
         let poller = Self {
             chroot: connect.chroot().clone(),
             mirror,
             demand,
             reports,
-            servers: connect
-                .servers()
-                .map(|server| PolledServer::new(server, cluster, &client, counts))
-                .collect(),
+            servers: connect.servers().map(|server| PolledServer::new(server, cluster, counts)).collect(),
             answers: connect.servers().map(ServerAnswer::pending).collect(),
             merger: SessionMerger::default(),
             clients: BTreeMap::new(),

@@ -11,6 +11,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use zooscope_protocol::SessionId;
 
 use super::responses::{
@@ -21,49 +22,40 @@ use super::responses::{
 /// Shorter than the 30 s after which Jetty closes an idle connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The HTTP client for all AdminServers.
-#[derive(Debug, Clone)]
-pub(super) struct AdminClient(Client<HttpConnector, Body>);
-
 /// The AdminServer of one server.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct AdminServer<'a> {
-    pub(super) client: &'a AdminClient,
+#[derive(Debug)]
+pub(super) struct AdminServer {
+    client: Client<HttpConnector, Body>,
     /// Such as `http://10.0.0.1:8080/commands`.
-    pub(super) url: &'a str,
+    pub(super) url: String,
 }
 
-impl Default for AdminClient {
-    fn default() -> Self {
+impl AdminServer {
+    pub(super) fn new(url: String) -> Self {
         let builder = &mut Client::builder(TokioExecutor::new());
-        Self(builder.pool_max_idle_per_host(2).pool_idle_timeout(IDLE_TIMEOUT).build_http())
+        Self { client: builder.pool_max_idle_per_host(2).pool_idle_timeout(IDLE_TIMEOUT).build_http(), url }
     }
-}
 
-impl AdminServer<'_> {
     /// The client port of the server that this AdminServer belongs to; `None` if that has only a port for TLS.
-    pub(super) async fn client_port(self) -> Result<Option<u16>, QueryError> {
-        self.query("configuration", MAX_ANSWER_MIB, |answer: Configuration| {
-            u16::try_from(answer.client_port).ok().filter(|port| *port > 0)
-        })
-        .await
+    pub(super) async fn client_port(&self) -> Result<Option<u16>, QueryError> {
+        let port = |answer: Configuration| u16::try_from(answer.client_port).ok().filter(|port| *port > 0);
+        self.query("configuration", MAX_ANSWER_MIB, port).await
     }
 
     /// The connections of this server that have a session.
-    pub(super) async fn connections(self) -> Result<Vec<ClientConnection>, QueryError> {
+    pub(super) async fn connections(&self) -> Result<Vec<ClientConnection>, QueryError> {
         self.query("connections", MAX_ANSWER_MIB, Connections::into_client_connections).await
     }
 
     /// The sessions of the ensemble.
-    pub(super) async fn dump(self) -> Result<SessionDump, QueryError> {
+    pub(super) async fn dump(&self) -> Result<SessionDump, QueryError> {
         self.query("dump", MAX_ANSWER_MIB, SessionsByExpiry::into_dump).await
     }
 
     /// The watches on this server that match the filter.
-    pub(super) async fn watches(self, filter: &WatchFilter) -> Result<Watchers, QueryError> {
-        let total = self
-            .query("watch_summary", MAX_ANSWER_MIB, |answer: WatchSummary| answer.num_total_watches)
-            .await?;
+    pub(super) async fn watches(&self, filter: &WatchFilter) -> Result<Watchers, QueryError> {
+        let count = |answer: WatchSummary| answer.num_total_watches;
+        let total = self.query("watch_summary", MAX_ANSWER_MIB, count).await?;
         if total > MAX_WATCHES {
             return Err(QueryError::TooManyWatches(total));
         }
@@ -72,18 +64,14 @@ impl AdminServer<'_> {
         self.query("watches_by_path", MAX_WATCHES_ANSWER_MIB, watchers).await
     }
 
-    async fn query<T, U>(
-        self,
+    async fn query<T: DeserializeOwned + 'static, U: Send + 'static>(
+        &self,
         command: &'static str,
         max_mib: usize,
         convert: impl FnOnce(T) -> U + Send + 'static,
-    ) -> Result<U, QueryError>
-    where
-        T: for<'de> Deserialize<'de> + 'static,
-        U: Send + 'static,
-    {
+    ) -> Result<U, QueryError> {
         let uri = format!("{}/{command}", self.url).parse().map_err(|_| QueryError::Unreachable)?;
-        let response = self.client.0.get(uri).await.map_err(|_| QueryError::Unreachable)?;
+        let response = self.client.get(uri).await.map_err(|_| QueryError::Unreachable)?;
         match response.status() {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Err(QueryError::NotAllowed),
             StatusCode::NOT_FOUND => return Err(QueryError::InvalidAnswer),
@@ -103,7 +91,7 @@ impl AdminServer<'_> {
     }
 }
 
-fn parse<T: for<'de> Deserialize<'de>>(command: &str, body: &[u8]) -> Result<T, QueryError> {
+fn parse<T: DeserializeOwned>(command: &str, body: &[u8]) -> Result<T, QueryError> {
     let envelope: Envelope = serde_json::from_slice(body).map_err(|_| QueryError::InvalidAnswer)?;
     if envelope.command != command {
         return Err(QueryError::InvalidAnswer);
@@ -131,7 +119,6 @@ struct Configuration {
 #[derive(Debug, Deserialize)]
 struct Connections {
     connections: Vec<Connection>,
-    #[serde(default)]
     secure_connections: Option<Vec<Connection>>,
 }
 
@@ -206,17 +193,16 @@ mod tests {
     use crate::session_info::fixtures;
 
     /// An HTTP server that answers every command with the same body.
-    async fn start_server(status: StatusCode, body: Vec<u8>) -> String {
+    async fn start_server(status: StatusCode, body: Vec<u8>) -> AdminServer {
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let router = Router::new().route("/commands/{command}", get(move || async move { (status, body) }));
         tokio::spawn(async move { axum::serve(listener, router).await });
-        format!("http://{address}/commands")
+        AdminServer::new(format!("http://{address}/commands"))
     }
 
     #[tokio::test]
     async fn invalid_answers_are_rejected() {
-        let client = AdminClient::default();
         let filter = WatchFilter { chroot: ZnodePath::root(), locks: Vec::new() };
         for (status, body, error) in [
             (StatusCode::OK, &b"<html></html>"[..], QueryError::InvalidAnswer),
@@ -226,20 +212,18 @@ mod tests {
             (StatusCode::NOT_FOUND, b"", QueryError::InvalidAnswer),
             (StatusCode::FORBIDDEN, b"", QueryError::NotAllowed),
         ] {
-            let url = start_server(status, body.to_vec()).await;
-            let server = AdminServer { client: &client, url: &url };
+            let server = start_server(status, body.to_vec()).await;
             assert_eq!(server.connections().await, Err(error));
             assert_eq!(server.dump().await, Err(error));
             assert_eq!(server.watches(&filter).await, Err(error));
         }
-        let nobody = AdminServer { client: &client, url: "http://127.0.0.1:1/commands" };
-        assert_eq!(nobody.dump().await, Err(QueryError::Unreachable));
+        let closed_port = AdminServer::new("http://127.0.0.1:1/commands".to_owned());
+        assert_eq!(closed_port.dump().await, Err(QueryError::Unreachable));
     }
 
     #[tokio::test]
     async fn endless_answer_is_rejected() {
-        let url = start_server(StatusCode::OK, vec![b' '; 17 * 1024 * 1024]).await;
-        let server = AdminServer { client: &AdminClient::default(), url: &url };
+        let server = start_server(StatusCode::OK, vec![b' '; 17 * 1024 * 1024]).await;
         assert_eq!(server.dump().await, Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB)));
     }
 

@@ -6,7 +6,7 @@ use tokio::time::{Instant, timeout};
 use zooscope_protocol::{SessionSource, SourceKind};
 
 use super::QueryCounts;
-use super::admin_server::{AdminClient, AdminServer};
+use super::admin_server::AdminServer;
 use super::four_letter;
 use super::responses::{ClientConnection, QueryError, SessionDump, WatchFilter, Watchers};
 use crate::config::Cluster;
@@ -26,8 +26,7 @@ pub(super) struct PolledServer {
 
 #[derive(Debug)]
 struct Admin {
-    client: AdminClient,
-    url: String,
+    server: AdminServer,
     /// Whether the URL certainly belongs to this server. Several servers on one host cannot share the default port.
     verified: bool,
     status: AdminStatus,
@@ -37,14 +36,8 @@ struct Admin {
 enum AdminStatus {
     Unknown,
     Available,
-    Unavailable(Instant, AdminProblem),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum AdminProblem {
-    QueryFailed(QueryError),
-    /// It belongs to the server with this client port.
-    OtherServer(u16),
+    /// Since when, and why.
+    Unavailable(Instant, String),
 }
 
 #[derive(Debug, Clone)]
@@ -70,17 +63,11 @@ impl ServerAnswer {
 }
 
 impl PolledServer {
-    pub(super) fn new(
-        server: &Server,
-        cluster: &Cluster,
-        client: &AdminClient,
-        counts: &QueryCounts,
-    ) -> Self {
+    pub(super) fn new(server: &Server, cluster: &Cluster, counts: &QueryCounts) -> Self {
         let on_same_host =
             cluster.mirror_access.connect.servers().filter(|other| other.host == server.host).count();
         let admin = cluster.admin.as_ref().map(|admin| Admin {
-            client: client.clone(),
-            url: admin.for_server(server),
+            server: AdminServer::new(admin.for_server(server)),
             verified: on_same_host == 1 && !admin.is_default(),
             status: AdminStatus::Unknown,
         });
@@ -120,8 +107,8 @@ impl PolledServer {
     /// Queries the watches in the same way as the sessions before.
     pub(super) async fn watches(&self, filter: &WatchFilter) -> WatchersResult {
         let (command, result) = match &self.admin {
-            Some(Admin { client, url, status: AdminStatus::Available, .. }) => {
-                ("watches_by_path", self.query(AdminServer { client, url }.watches(filter)).await)
+            Some(Admin { server, status: AdminStatus::Available, .. }) => {
+                ("watches_by_path", self.query(server.watches(filter)).await)
             }
             _ if self.uses_four_letter_words => {
                 ("wchp", self.query(four_letter::watches(&self.server, filter)).await)
@@ -146,34 +133,27 @@ impl PolledServer {
         {
             return None;
         }
-        let server = AdminServer { client: &admin.client, url: &admin.url };
+        let (server, url) = (&admin.server, &admin.server.url);
+        let describe = |error: &QueryError| format!("AdminServer at {url}: {error}.");
         if admin.status != AdminStatus::Available && !admin.verified {
             let problem = match self.query(server.client_port()).await {
-                Ok(Some(port)) if port != self.server.port && !self.server.tls => {
-                    Some(AdminProblem::OtherServer(port))
-                }
-                Ok(_) => None,
-                Err(error) => Some(AdminProblem::QueryFailed(error)),
+                Ok(Some(port)) if port != self.server.port && !self.server.tls => Some(format!(
+                    "The AdminServer at {url} belongs to the server on port {port}. Set `admin` in the console's \
+                     configuration to the address of this server's."
+                )),
+                answer => answer.as_ref().err().map(describe),
             };
             if let Some(problem) = problem {
-                self.set_admin_status(AdminStatus::Unavailable(Instant::now(), problem));
+                self.admin.as_mut()?.status = AdminStatus::Unavailable(Instant::now(), problem);
                 return None;
             }
         }
-        let answers = tokio::join!(self.query(server.connections()), self.query(server.dump()));
-        self.set_admin_status(match &answers {
+        let (connections, dump) = tokio::join!(self.query(server.connections()), self.query(server.dump()));
+        self.admin.as_mut()?.status = match (&connections, &dump) {
             (Ok(_), Ok(_)) => AdminStatus::Available,
-            (Err(error), _) | (_, Err(error)) => {
-                AdminStatus::Unavailable(Instant::now(), AdminProblem::QueryFailed(*error))
-            }
-        });
-        Some((answers.0.ok(), answers.1.ok()))
-    }
-
-    fn set_admin_status(&mut self, status: AdminStatus) {
-        if let Some(admin) = &mut self.admin {
-            admin.status = status;
-        }
+            (Err(error), _) | (_, Err(error)) => AdminStatus::Unavailable(Instant::now(), describe(error)),
+        };
+        Some((connections.ok(), dump.ok()))
     }
 
     async fn query<T>(&self, query: impl Future<Output = Result<T, QueryError>>) -> Result<T, QueryError> {
@@ -189,18 +169,8 @@ impl PolledServer {
     fn describe_problem(&self, errors: &[(&str, QueryError)]) -> String {
         let admin = match &self.admin {
             None => "The AdminServer is turned off in the console's configuration (`admin`).".to_owned(),
-            Some(Admin { url, status, .. }) => match status {
-                AdminStatus::Unavailable(_, AdminProblem::OtherServer(port)) => format!(
-                    "The AdminServer at {url} belongs to the server on port {port}. Set `admin` in the console's \
-                     configuration to the address of this server's."
-                ),
-                AdminStatus::Unavailable(_, AdminProblem::QueryFailed(error)) => {
-                    format!("AdminServer at {url}: {error}.")
-                }
-                AdminStatus::Unknown | AdminStatus::Available => {
-                    format!("The AdminServer at {url} was not queried.")
-                }
-            },
+            Some(Admin { status: AdminStatus::Unavailable(_, problem), .. }) => problem.clone(),
+            Some(Admin { server, .. }) => format!("The AdminServer at {} was not queried.", server.url),
         };
         if self.server.tls {
             return format!(
