@@ -21,7 +21,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::either::Either;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_protocol::Zxid;
 
 use super::connect::{ConnectOptions, Server};
@@ -46,24 +46,22 @@ const HEADER_BYTES: usize = 12;
 #[derive(Debug)]
 pub(super) struct Relay {
     pub(super) addresses: Vec<SocketAddr>,
-    pub(super) traffic: Arc<Traffic>,
-    pub(super) backlog: Arc<EventBacklog>,
-    /// Why the last attempt to reach a server failed.
-    connect_error: Arc<Mutex<Option<String>>>,
-    stop: CancellationToken,
+    pub(super) state: Arc<RelayState>,
+    _stop: DropGuard,
 }
 
 struct Upstream {
     server: Server,
     tls: Option<TlsConnector>,
     max_reply_bytes: usize,
-    traffic: Arc<Traffic>,
-    backlog: Arc<EventBacklog>,
-    connect_error: Arc<Mutex<Option<String>>>,
+    state: Arc<RelayState>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Traffic {
+pub(super) struct RelayState {
+    pub(super) backlog: EventBacklog,
+    /// Why the last attempt to reach a server failed.
+    pub(super) connect_error: Mutex<Option<String>>,
     /// The server of the newest connection.
     pub(super) server: Mutex<Option<Server>>,
     /// The server sends one for each request.
@@ -95,9 +93,7 @@ impl Relay {
         let tls = options.tls.as_ref().map(|files| files.client_config()).transpose();
         let tls = tls.map_err(|(key, why)| io::Error::other(format!("tls.{key}: {why}")))?;
         let tls = tls.map(TlsConnector::from);
-        let traffic = Arc::new(Traffic::default());
-        let backlog = Arc::new(EventBacklog::default());
-        let connect_error = Arc::new(Mutex::new(None));
+        let state = Arc::new(RelayState::default());
         let stop = CancellationToken::new();
         let mut addresses = Vec::new();
         for server in options.connect.servers() {
@@ -107,29 +103,11 @@ impl Relay {
                 server: server.clone(),
                 tls: tls.clone().filter(|_| server.tls),
                 max_reply_bytes: options.max_reply_bytes,
-                traffic: traffic.clone(),
-                backlog: backlog.clone(),
-                connect_error: connect_error.clone(),
+                state: state.clone(),
             };
             tokio::spawn(stop.clone().run_until_cancelled_owned(accept(listener, Arc::new(upstream))));
         }
-        Ok(Self { addresses, traffic, backlog, connect_error, stop })
-    }
-
-    /// The connect string for the client, without a chroot.
-    pub(super) fn servers(&self) -> String {
-        let addresses: Vec<_> = self.addresses.iter().map(ToString::to_string).collect();
-        addresses.join(",")
-    }
-
-    pub(super) fn connect_error(&self) -> Option<String> {
-        self.connect_error.lock().clone()
-    }
-}
-
-impl Drop for Relay {
-    fn drop(&mut self) {
-        self.stop.cancel();
+        Ok(Self { addresses, state, _stop: stop.drop_guard() })
     }
 }
 
@@ -151,7 +129,8 @@ async fn accept(listener: TcpListener, upstream: Arc<Upstream>) {
                 Ok(server) => server,
                 Err(error) => {
                     // Before the client's connection is closed, so that the client's error can be explained.
-                    *upstream.connect_error.lock() = Some(format!("{address}: {}", error_chain(&error)));
+                    let error = format!("{address}: {}", error_chain(&error));
+                    *upstream.state.connect_error.lock() = Some(error);
                     return;
                 }
             };
@@ -220,7 +199,7 @@ impl Upstream {
     ) -> Result<(), RelayError> {
         let mut server = BufReader::with_capacity(BUFFER_BYTES, server);
         let mut client = BufWriter::with_capacity(BUFFER_BYTES, client);
-        *self.traffic.server.lock() = Some(self.server.clone());
+        *self.state.server.lock() = Some(self.server.clone());
         let mut last_zxid = Zxid::default();
         loop {
             // Flush before waiting for more.
@@ -245,13 +224,13 @@ impl Upstream {
                 if length > MAX_EVENT_BYTES {
                     return Err(RelayError::InvalidReplyLength(announced));
                 }
-                if !self.backlog.has_room() {
+                if !self.state.backlog.pending.lock().has_room() {
                     client.flush().await?;
                 }
-                self.backlog.reserve(length, last_zxid).await?;
+                self.state.backlog.reserve(length, last_zxid).await?;
             } else {
                 last_zxid = Zxid(i64::from_be_bytes(zxid));
-                self.traffic.replies.fetch_add(1, Ordering::Relaxed);
+                self.state.replies.fetch_add(1, Ordering::Relaxed);
             }
             client.write_all(&length_prefix).await?;
             client.write_all(&xid).await?;
@@ -289,10 +268,6 @@ impl EventBacklog {
     const MAX_EVENTS: usize = 50_000;
     const MAX_BYTES: usize = 16 * 1024 * 1024;
     const TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 500 } else { 10_000 });
-
-    fn has_room(&self) -> bool {
-        self.pending.lock().has_room()
-    }
 
     /// Waits until there is room for an event, and counts it. Errors: [`RelayError::TooManyEvents`].
     async fn reserve(&self, length: usize, last_zxid: Zxid) -> Result<(), RelayError> {

@@ -1,6 +1,5 @@
 //! A session with ZooKeeper.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePa
 
 use super::Error;
 use super::connect::{ConnectOptions, Scheme};
-use super::relay::{EventBacklog, Relay};
+use super::relay::{Relay, RelayState};
 use super::srvr::count_requests;
 
 /// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
@@ -54,7 +53,7 @@ pub enum ConnectionState {
 #[derive(Debug)]
 pub struct Watch {
     watcher: zk::PersistentWatcher,
-    backlog: Arc<EventBacklog>,
+    relay: Arc<RelayState>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -139,12 +138,14 @@ impl Session {
         }
         let chroot = options.connect.chroot();
         let chroot = if chroot.is_root() { "" } else { chroot.as_str() };
-        let client = connector.connect(&format!("{}{chroot}", relay.servers())).await;
+        let servers: Vec<_> = relay.addresses.iter().map(ToString::to_string).collect();
+        let client = connector.connect(&format!("{}{chroot}", servers.join(","))).await;
+        let connect_error = relay.state.connect_error.lock().clone();
         let client = client.map_err(|error| match Error::from(error) {
-            Error::NoAnswer => relay.connect_error().map_or(Error::NoAnswer, Error::Connect),
+            Error::NoAnswer => connect_error.clone().map_or(Error::NoAnswer, Error::Connect),
             error => error,
         })?;
-        if let Some(error) = relay.connect_error() {
+        if let Some(error) = connect_error {
             tracing::warn!(error, "connected to ZooKeeper, but another of its servers cannot be used");
         }
         Ok(Self { client, authenticated: options.credentials.is_some(), relay: Arc::new(relay) })
@@ -169,16 +170,15 @@ impl Session {
     /// Counts the requests of other clients. Only the difference of two counts has a meaning; writes may count twice. `None` if the
     /// server does not answer `srvr`.
     pub async fn count_other_requests(&self) -> Option<i64> {
-        let traffic = &self.relay.traffic;
-        let server = traffic.server.lock().clone()?;
+        let server = self.relay.state.server.lock().clone()?;
         let requests = count_requests(&server).await?;
-        Some(requests.wrapping_sub(traffic.replies.load(Ordering::Relaxed)))
+        Some(requests.wrapping_sub(self.relay.state.replies.load(Ordering::Relaxed)))
     }
 
     /// Errors: [`Error::Unsupported`] on servers before 3.6.
     pub async fn watch(&self) -> Result<Watch, Error> {
         let watcher = with_timeout(self.client.watch("/", zk::AddWatchMode::PersistentRecursive)).await?;
-        Ok(Watch { watcher, backlog: self.relay.backlog.clone() })
+        Ok(Watch { watcher, relay: self.relay.state.clone() })
     }
 
     /// Reads a batch in one request. The results are in the order of the reads.
@@ -266,7 +266,7 @@ impl Session {
                 zk::MultiWriteError::OperationFailed { index, source } => {
                     CommitError::Refused { index, source: source.into() }
                 }
-                zk::MultiWriteError::RequestFailed { source } => CommitError::Failed(source.into()),
+                zk::MultiWriteError::RequestFailed { source } => failed(source),
             })?,
             Err(_) => return Err(CommitError::Failed(Error::NoAnswer)),
         };
@@ -294,7 +294,7 @@ impl Watch {
             _ if event.session_state.is_terminated() => return WatchEvent::Ended,
             _ => return WatchEvent::Connection,
         };
-        let previous_zxid = self.backlog.release();
+        let previous_zxid = self.relay.backlog.release();
         match ZnodePath::parse(&event.path) {
             Ok(path) => {
                 let zxid = (event.zxid != zk::WatchedEvent::NO_ZXID).then_some(Zxid(event.zxid));
@@ -306,10 +306,7 @@ impl Watch {
 }
 
 async fn with_timeout<T>(request: impl Future<Output = Result<T, zk::Error>>) -> Result<T, Error> {
-    match timeout(REQUEST_TIMEOUT, request).await {
-        Ok(answer) => answer.map_err(Error::from),
-        Err(_) => Err(Error::NoAnswer),
-    }
+    Ok(timeout(REQUEST_TIMEOUT, request).await.map_err(|_| Error::NoAnswer)??)
 }
 
 fn create_options(mode: CreateMode, acls: zk::Acls<'_>) -> zk::CreateOptions<'_> {

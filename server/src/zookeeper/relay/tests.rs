@@ -19,11 +19,10 @@ enum Misbehavior {
     Events(u64),
     /// Sends one event of this length.
     Event(usize),
-    None,
 }
 
-/// Returns also how many bytes or events were accepted from the server.
-async fn start_server(misbehavior: Misbehavior) -> (ConnectOptions, Arc<AtomicU64>) {
+/// Starts a server and connects to it. The counter holds the bytes or events that the relay accepted.
+async fn open_session(misbehavior: Misbehavior) -> (Session, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let connect = ConnectString::parse(&listener.local_addr().unwrap().to_string()).unwrap();
     let accepted = Arc::new(AtomicU64::new(0));
@@ -33,8 +32,8 @@ async fn start_server(misbehavior: Misbehavior) -> (ConnectOptions, Arc<AtomicU6
             tokio::spawn(serve(stream, misbehavior, counting.clone()));
         }
     });
-    let max_reply_bytes = 4 * 1024 * 1024;
-    (ConnectOptions { connect, tls: None, credentials: None, max_reply_bytes }, accepted)
+    let options = ConnectOptions { connect, tls: None, credentials: None, max_reply_bytes: 4 * 1024 * 1024 };
+    (Session::open(&options, Duration::from_secs(15)).await.unwrap(), accepted)
 }
 
 async fn frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
@@ -94,7 +93,6 @@ async fn serve(
         }
         // The other 28 bytes are xid, zxid, error, type, state and the length of the path.
         Misbehavior::Event(length) => stream.write_all(&event(length - 28)).await?,
-        Misbehavior::None => {}
     }
     while frame(&mut stream).await.is_ok() {}
     Ok(())
@@ -117,26 +115,21 @@ async fn wait_until_disconnected(session: &Session) {
 #[tokio::test]
 async fn invalid_reply_length_ends_the_connection() {
     for length in [i32::MAX, i32::MIN, -2, -1, 0, 3, 4 * 1024 * 1024 + 1] {
-        let (access, accepted) = start_server(Misbehavior::ReplyLength(length)).await;
+        let (session, accepted) = open_session(Misbehavior::ReplyLength(length)).await;
         let before = resident_kib();
-        let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
         let _watch = session.watch().await.unwrap();
         wait_until_disconnected(&session).await;
         // Some of the data is in the socket buffers of the kernel.
         assert!(accepted.load(Ordering::Relaxed) < 16 * 1024 * 1024, "{length}");
-        assert!(
-            resident_kib() < before + 48 * 1024,
-            "{length}: {before} KiB before, {} KiB after",
-            resident_kib()
-        );
+        let after = resident_kib();
+        assert!(after < before + 48 * 1024, "{length}: {before} KiB before, {after} KiB after");
     }
 }
 
 #[tokio::test]
 async fn unread_events_are_limited() {
     const EVENTS: u64 = 1_000_000;
-    let (access, accepted) = start_server(Misbehavior::Events(EVENTS)).await;
-    let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+    let (session, accepted) = open_session(Misbehavior::Events(EVENTS)).await;
     let before = resident_kib();
     let mut watch = session.watch().await.unwrap();
     // The client reconnects immediately, so its state may not show the lost connection. Wait until the relay accepts no more events.
@@ -158,8 +151,7 @@ async fn unread_events_are_limited() {
 #[tokio::test]
 async fn oversized_event_ends_the_connection() {
     for (length, accepted) in [(MAX_EVENT_BYTES, true), (MAX_EVENT_BYTES + 1, false)] {
-        let (access, _) = start_server(Misbehavior::Event(length)).await;
-        let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+        let (session, _) = open_session(Misbehavior::Event(length)).await;
         let mut watch = session.watch().await.unwrap();
         let event = watch.next().await;
         let received = matches!(event, WatchEvent::Znode { .. } | WatchEvent::Unreadable(_));
@@ -170,8 +162,7 @@ async fn oversized_event_ends_the_connection() {
 #[tokio::test]
 async fn read_events_are_not_delayed() {
     const EVENTS: u64 = 200_000;
-    let (access, _) = start_server(Misbehavior::Events(EVENTS)).await;
-    let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+    let (session, _) = open_session(Misbehavior::Events(EVENTS)).await;
     let mut watch = session.watch().await.unwrap();
     for number in 0..EVENTS {
         assert!(matches!(watch.next().await, WatchEvent::Znode { .. }), "{number}");
@@ -181,8 +172,7 @@ async fn read_events_are_not_delayed() {
 
 #[tokio::test]
 async fn dropped_session_closes_its_port() {
-    let (access, _) = start_server(Misbehavior::None).await;
-    let session = Session::open(&access, Duration::from_secs(15)).await.unwrap();
+    let (session, _) = open_session(Misbehavior::Events(0)).await;
     let address = session.relay.addresses[0];
     drop(session);
     let start = Instant::now();
