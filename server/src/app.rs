@@ -7,12 +7,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_model::{Revision, unchecked_locks};
+use zooscope_model::{Record, Revision, unchecked_locks};
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod};
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
-    AclEntry, Action, Bytes, Event, Node, Refusal, RefusalCode, Role, Stat, Timestamp, View, ZnodePath,
+    AclEntry, Action, Event, Node, Refusal, RefusalCode, Role, Stat, Timestamp, View, ZnodePath,
 };
 
 use crate::actions::{Actions, FullAccess};
@@ -23,7 +23,7 @@ use crate::auth::{
 };
 use crate::config::{Cluster, Config};
 use crate::metrics::Metrics;
-use crate::mirror::{ChangeReceiver, EarlierValue, Mirror, MirrorStats, StoredZnode};
+use crate::mirror::{ChangeReceiver, Mirror, MirrorStats};
 use crate::quota::Quota;
 use crate::recipes::Recipes;
 use crate::recorder::{ContentionQuery, Direction, IncidentRecord, Monitor, Recorder};
@@ -305,7 +305,7 @@ impl VisibleCluster {
 
     /// The earlier values of a znode, the newest first. If it was deleted, they start with its last value. Empty if the caller may not
     /// read its data.
-    pub fn earlier_values(&self, path: &ZnodePath) -> Vec<EarlierValue> {
+    pub fn earlier_values(&self, path: &ZnodePath) -> Vec<Record> {
         if !self.visibility.can_see_data(path) {
             return Vec::new();
         }
@@ -345,16 +345,11 @@ impl VisibleCluster {
         }
         let revision = self.revision();
         let mirrored = revision.node(path);
-        let mut node = match self.cluster.mirror.read_znode(path).await {
-            Ok(StoredZnode { stat, data, acl }) => Node {
-                path: path.clone(),
-                stat,
-                readable: data.is_some(),
-                data: Bytes(data.unwrap_or_default()),
-                truncated: false,
-                acl,
+        let mut node = match self.cluster.mirror.read_node(path).await {
+            Ok(node) => Node {
                 recipe: mirrored.as_ref().and_then(|node| node.recipe.clone()),
                 part_of: mirrored.and_then(|node| node.part_of),
+                ..node
             },
             Err(zookeeper::Error::NoNode) => return Err(zookeeper::Error::NoNode),
             Err(error) => mirrored.ok_or(error)?,

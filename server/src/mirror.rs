@@ -13,5 +13,5 @@ mod values;
 pub use follower::follow;
 pub use journal::Journal;
 pub use reader::Reader;
-pub use store::{ChangeReceiver, Mirror, MirrorStats, StoredZnode, Writer, create};
-pub use values::{EarlierValue, ValueHistory};
+pub use store::{ChangeReceiver, Mirror, MirrorStats, Writer, create};
+pub use values::ValueHistory;

@@ -5,6 +5,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zooscope_model::Record;
 use zooscope_model::views::ChildPage;
 use zooscope_protocol::api::{ChildrenBody, Page, ZnodeValue};
 use zooscope_protocol::znode::ChildSort;
@@ -13,7 +14,6 @@ use zooscope_protocol::{Bytes, ChildRange, Node, RefusalCode, ZnodePath};
 use super::Problem;
 use super::download::file_headers;
 use super::extractors::{PathQuery, Query, VisibleCluster, parse_limit, parse_path};
-use crate::mirror::EarlierValue;
 use crate::zookeeper::Error;
 
 const DEFAULT_DATA_BYTES: usize = 256 * 1024;
@@ -85,7 +85,7 @@ pub(super) async fn values(
     if !exists && values.is_empty() {
         return Err(no_node(&path));
     }
-    let value = |EarlierValue { stat, data }: EarlierValue| ZnodeValue {
+    let value = |Record { stat, data, .. }| ZnodeValue {
         version: stat.version,
         mzxid: stat.mzxid,
         modified: stat.mtime,

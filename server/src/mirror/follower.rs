@@ -14,10 +14,10 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
-use zooscope_model::{PutResult, SessionReport};
+use zooscope_model::{PutResult, Record, SessionReport};
 use zooscope_protocol::{ClusterStatus, EventKind, ZnodePath};
 
-use super::reader::{DirtyPaths, FetchedZnode, Reader, denied_record, readable_record, scan};
+use super::reader::{DirtyPaths, Reader, scan};
 use super::throttle::Limits;
 use super::{Mirror, Writer};
 use crate::clock;
@@ -59,11 +59,8 @@ pub async fn follow(
         last_warning: None,
     };
     let mut state = State::Connect { attempt: 0 };
-    loop {
-        state = tokio::select! {
-            () = cancel.cancelled() => return,
-            next = follower.step(state) => next,
-        };
+    while let Some(next) = cancel.run_until_cancelled(follower.step(state)).await {
+        state = next;
     }
 }
 
@@ -102,7 +99,7 @@ struct ActiveSession {
 
 /// The answer to a read while the mirror is live.
 enum Answer {
-    Znodes(Vec<(ZnodePath, FetchedZnode)>),
+    Znodes(Vec<(ZnodePath, Option<Record>)>),
     Listings(Vec<(ZnodePath, Vec<String>)>),
 }
 
@@ -139,7 +136,7 @@ impl Follower {
         if self.writer.info.status != ClusterStatus::Failed {
             self.writer.set_status(self.disconnected_status(), self.writer.info.error.clone());
         }
-        self.writer.clear_session();
+        self.writer.set_reader(None);
         let options = self.cluster.mirror_access.clone();
         let session = Session::open(&options, self.cluster.session_timeout).await?;
         let reader = Arc::new(Reader::new(session.clone(), Limits::new(&self.cluster)));
@@ -150,7 +147,8 @@ impl Follower {
         let mirror = self.writer.mirror.clone();
         let watch_task = spawn_watch_task(session.watch().await?, reader.clone(), mirror.clone());
         info!(cluster = self.cluster.name, session = %session.id(), version, "connected to ZooKeeper");
-        self.writer.set_reader(&reader, version);
+        self.writer.info.server_version = version;
+        self.writer.set_reader(Some(reader.clone()));
         let (health_probe, health) = spawn_health_probe(session, mirror);
         Ok(ActiveSession { reader, health, _tasks: [watch_task, health_probe] })
     }
@@ -197,7 +195,7 @@ impl Follower {
         let duration = started.elapsed();
         self.writer.mirror.record_scan(duration);
         info!(cluster = self.cluster.name, znodes, took_ms = duration.as_millis(), "scanned the tree");
-        Ok(denied.into_iter().collect())
+        Ok(denied)
     }
 
     /// Reads changed znodes again and publishes them, until something fails. Returns the error.
@@ -267,28 +265,22 @@ impl Follower {
     fn apply(
         &mut self,
         dirty: &DirtyPaths,
-        znodes: Vec<(ZnodePath, FetchedZnode)>,
+        znodes: Vec<(ZnodePath, Option<Record>)>,
         unchecked: &mut BTreeSet<ZnodePath>,
         denied: &mut BTreeSet<ZnodePath>,
     ) {
         let mut changed = false;
-        for (path, znode) in znodes {
-            let (put, children) = match znode {
-                FetchedZnode::Missing => {
-                    denied.remove(&path);
-                    changed |= self.writer.tree.remove(&path);
-                    continue;
-                }
-                FetchedZnode::Readable(data, stat) => {
-                    denied.remove(&path);
-                    (self.writer.tree.put(&path, readable_record(&data, stat)), stat.num_children)
-                }
-                FetchedZnode::Denied(stat) => {
-                    denied.insert(path.clone());
-                    (self.writer.tree.put(&path, denied_record(stat)), 0)
-                }
+        for (path, record) in znodes {
+            denied.remove(&path);
+            let Some(record) = record else {
+                changed |= self.writer.tree.remove(&path);
+                continue;
             };
-            match put {
+            if !record.readable {
+                denied.insert(path.clone());
+            }
+            let has_children = record.readable && record.stat.num_children > 0;
+            match self.writer.tree.put(&path, record) {
                 PutResult::Orphan => {
                     // The parent has just been created or deleted: read both again.
                     if let Some(parent) = path.parent() {
@@ -299,7 +291,7 @@ impl Follower {
                 PutResult::Unchanged => {}
                 PutResult::Created | PutResult::Changed => {
                     changed = true;
-                    if children > 0 {
+                    if has_children {
                         unchecked.insert(path);
                     }
                 }
@@ -469,8 +461,8 @@ fn connected_status(session: &Session) -> ClusterStatus {
 
 /// Doubles with each attempt. The jitter keeps several consoles from connecting at the same moment.
 fn reconnect_pause(attempt: u32) -> Duration {
-    let doubled = RECONNECT_PAUSES.0.saturating_mul(1_u32.checked_shl(attempt.min(16)).unwrap_or(u32::MAX));
-    let jitter = 0.75 + f64::from(u32::try_from(clock::now().0 & 0xff).unwrap_or_default()) / 512.0;
+    let doubled = RECONNECT_PAUSES.0.saturating_mul(2_u32.saturating_pow(attempt));
+    let jitter = 0.75 + (clock::now().0 & 0xff) as f64 / 512.0;
     doubled.min(RECONNECT_PAUSES.1).mul_f64(jitter)
 }
 

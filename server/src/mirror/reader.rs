@@ -33,14 +33,6 @@ pub struct Reader {
     sizer: Mutex<BatchSizer>,
 }
 
-#[derive(Debug)]
-pub(super) enum FetchedZnode {
-    Readable(Vec<u8>, Stat),
-    /// The console has no read permission.
-    Denied(Stat),
-    Missing,
-}
-
 impl Reader {
     pub(super) fn new(session: Session, limits: Limits) -> Self {
         Self {
@@ -60,8 +52,7 @@ impl Reader {
         self.send(self.session.acl_and_stat(path), |_| STAT_BYTES).await
     }
 
-    /// Errors: those of [`Session::read`].
-    pub(super) async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
+    async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
         let results = self.send(self.session.read(reads), |results| answer_bytes(results)).await?;
         self.sizer.lock().learn(&results);
         Ok(results)
@@ -97,7 +88,7 @@ impl Reader {
     pub(super) async fn read_znodes(
         &self,
         paths: Vec<ZnodePath>,
-    ) -> Result<Vec<(ZnodePath, FetchedZnode)>, Error> {
+    ) -> Result<Vec<(ZnodePath, Option<Record>)>, Error> {
         let mut pending = VecDeque::from(paths);
         let mut znodes = Vec::new();
         while !pending.is_empty() {
@@ -105,8 +96,8 @@ impl Reader {
             let results = self.read(&batch).await?;
             for (read, result) in batch.into_iter().zip(results) {
                 let (Read::Data(path) | Read::Children(path)) = read;
-                let znode = self.fetched_znode(&path, result).await?;
-                znodes.push((path, znode));
+                let record = self.to_record(&path, result).await?;
+                znodes.push((path, record));
             }
         }
         Ok(znodes)
@@ -140,13 +131,17 @@ impl Reader {
         }
     }
 
-    /// The stat of a znode needs no permission, so it is read even if the data is denied.
-    async fn fetched_znode(&self, path: &ZnodePath, result: ReadResult) -> Result<FetchedZnode, Error> {
+    /// `None` if the znode is missing. Its stat needs no permission, so it is read even if the data is denied.
+    async fn to_record(&self, path: &ZnodePath, result: ReadResult) -> Result<Option<Record>, Error> {
         match result {
-            ReadResult::Data(data, stat) => Ok(FetchedZnode::Readable(data, stat)),
-            ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) => Ok(FetchedZnode::Missing),
+            ReadResult::Data(data, stat) => {
+                let data = Arc::from(&data[..data.len().min(Tree::DATA_BYTES)]);
+                Ok(Some(Record { stat, data, readable: true }))
+            }
+            ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) => Ok(None),
             ReadResult::Failed(Error::NoAuth) => {
-                Ok(self.session.stat(path).await?.map_or(FetchedZnode::Missing, FetchedZnode::Denied))
+                let stat = self.session.stat(path).await?;
+                Ok(stat.map(|stat| Record { stat, data: Arc::from([]), readable: false }))
             }
             ReadResult::Failed(error) => Err(error),
         }
@@ -223,9 +218,9 @@ pub(super) async fn scan(
     failed_scans: u32,
     before: &Tree,
     mut progress: impl FnMut(u64, u64),
-) -> Result<(Tree, Vec<ZnodePath>), Error> {
+) -> Result<(Tree, BTreeSet<ZnodePath>), Error> {
     let mut tree = TreeBuilder::new(before);
-    let mut denied = Vec::new();
+    let mut denied = BTreeSet::new();
     let mut pending = PendingReads::default();
     pending.znodes.push_back(tree.root());
     let mut in_flight = FuturesOrdered::new();
@@ -264,18 +259,17 @@ pub(super) async fn scan(
                 }
                 (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error),
                 (ReadPurpose::Children(_), ReadResult::Data(..)) => {}
-                (ReadPurpose::Data(slot), result) => match reader.fetched_znode(&path, result).await? {
-                    FetchedZnode::Readable(data, stat) if stat.num_children > 0 => {
-                        let count = usize::try_from(stat.num_children).unwrap_or_default();
-                        let open = tree.open(slot, path.clone(), readable_record(&data, stat));
-                        pending.listings.push_back((open, path, count));
+                (ReadPurpose::Data(slot), result) => match reader.to_record(&path, result).await? {
+                    Some(record) if !record.readable => {
+                        tree.leaf(slot, record);
+                        denied.insert(path);
                     }
-                    FetchedZnode::Readable(data, stat) => tree.leaf(slot, readable_record(&data, stat)),
-                    FetchedZnode::Denied(stat) => {
-                        tree.leaf(slot, denied_record(stat));
-                        denied.push(path);
+                    Some(record) if record.stat.num_children > 0 => {
+                        let count = record.stat.num_children as usize;
+                        pending.listings.push_back((tree.open(slot, path.clone(), record), path, count));
                     }
-                    FetchedZnode::Missing => tree.missing(slot),
+                    Some(record) => tree.leaf(slot, record),
+                    None => tree.missing(slot),
                 },
             }
         }
@@ -317,23 +311,14 @@ impl PendingReads {
             reads.push(Read::Data(path));
             purposes.push(ReadPurpose::Data(slot));
         }
-        while self.listings.front().is_some_and(|(_, path, count)| batch.try_add_children(path, *count)) {
-            if let Some((open, path, _)) = self.listings.pop_front() {
-                reads.push(Read::Children(path));
-                purposes.push(ReadPurpose::Children(open));
-            }
+        while let Some((open, path, _)) =
+            self.listings.pop_front_if(|(_, path, count)| batch.try_add_children(path, *count))
+        {
+            reads.push(Read::Children(path));
+            purposes.push(ReadPurpose::Children(open));
         }
         (reads, purposes)
     }
-}
-
-pub(super) fn readable_record(data: &[u8], stat: Stat) -> Record {
-    let truncated = &data[..data.len().min(Tree::DATA_BYTES)];
-    Record { stat, data: Arc::from(truncated), readable: true }
-}
-
-pub(super) fn denied_record(stat: Stat) -> Record {
-    Record { stat, data: Arc::from([]), readable: false }
 }
 
 /// Puts as many reads into a batch as keep the answer near the target size.
@@ -368,11 +353,7 @@ impl BatchSizer {
     /// Moves paths from the front of the queue into a batch.
     fn next_batch(&self, target_bytes: usize, pending: &mut VecDeque<ZnodePath>) -> Vec<Read> {
         let mut batch = self.new_batch(target_bytes);
-        let mut reads = Vec::new();
-        while pending.front().is_some_and(|path| batch.try_add_data(path)) {
-            reads.extend(pending.pop_front().map(Read::Data));
-        }
-        reads
+        std::iter::from_fn(|| pending.pop_front_if(|path| batch.try_add_data(path))).map(Read::Data).collect()
     }
 
     fn learn(&mut self, results: &[ReadResult]) {

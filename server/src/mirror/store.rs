@@ -1,6 +1,5 @@
 //! The newest revision of the tree: [`Writer`] publishes it, [`Mirror`] reads it.
 
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -9,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use zooscope_model::{Declarations, Revision, SessionReport, Thresholds, Tree};
 use zooscope_protocol::{
-    AclEntry, ClusterInfo, ClusterStatus, EventKind, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
+    Bytes, ClusterInfo, ClusterStatus, EventKind, Node, RevisionId, Timestamp, ZnodePath, Zxid,
 };
 
 use super::{Journal, Reader, ValueHistory};
@@ -33,10 +32,8 @@ struct Shared {
     journal: Journal,
     values: ValueHistory,
     reader: Mutex<Option<Arc<Reader>>>,
-    /// When ZooKeeper last answered, 0 before the first answer.
-    last_answer: AtomicI64,
-    /// How long the last scan took, -1 before the first.
-    scan_ms: AtomicI64,
+    last_answer: Mutex<Option<Timestamp>>,
+    scan_duration: Mutex<Option<Duration>>,
 }
 
 /// Statistics that are visible to every caller.
@@ -58,14 +55,6 @@ pub struct MirrorStats {
 pub struct ChangeReceiver {
     mirror: Mirror,
     events: watch::Receiver<u64>,
-}
-
-/// A znode as ZooKeeper stores it. Without read permission there is no data, and perhaps no ACL.
-#[derive(Debug)]
-pub struct StoredZnode {
-    pub stat: Stat,
-    pub data: Option<Vec<u8>>,
-    pub acl: Option<Vec<AclEntry>>,
 }
 
 /// Changes the tree. Nobody sees a change before [`Writer::publish`].
@@ -97,8 +86,8 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
         journal: Journal::new(limits.journal_events),
         values: ValueHistory::new(limits.history_mib * 1024 * 1024),
         reader: Mutex::default(),
-        last_answer: AtomicI64::new(0),
-        scan_ms: AtomicI64::new(-1),
+        last_answer: Mutex::default(),
+        scan_duration: Mutex::default(),
     };
     let mirror = Mirror { shared: Arc::new(shared), revisions };
     (Writer { mirror: mirror.clone(), tree, packing: PackingPolicy::default(), info }, mirror)
@@ -141,14 +130,13 @@ impl Mirror {
 
     pub fn stats(&self) -> MirrorStats {
         let revision = self.current();
-        let last_answer = Timestamp(self.shared.last_answer.load(Ordering::Relaxed));
         MirrorStats {
             revision: revision.id,
             znodes: revision.tree.len(),
             is_connected: self.session().is_some(),
             is_live: revision.info.status.allows_actions(),
-            stale_ms: (last_answer.0 != 0).then(|| last_answer.millis_until(clock::now())),
-            scan_ms: self.shared.scan_ms.load(Ordering::Relaxed).try_into().ok(),
+            stale_ms: self.shared.last_answer.lock().map(|at| at.millis_until(clock::now())),
+            scan_ms: self.shared.scan_duration.lock().map(|duration| duration.as_millis() as u64),
         }
     }
 
@@ -157,26 +145,24 @@ impl Mirror {
     }
 
     pub(super) fn record_answer(&self) {
-        self.shared.last_answer.store(clock::now().0, Ordering::Relaxed);
+        *self.shared.last_answer.lock() = Some(clock::now());
     }
 
     pub(super) fn record_scan(&self, duration: Duration) {
-        let ms = i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
-        self.shared.scan_ms.store(ms, Ordering::Relaxed);
+        *self.shared.scan_duration.lock() = Some(duration);
     }
 
-    /// Reads a znode from ZooKeeper. Errors: [`Error::NoNode`]; [`Error::NoAnswer`] while there is no session.
-    pub async fn read_znode(&self, path: &ZnodePath) -> Result<StoredZnode, Error> {
+    /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL.
+    pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, Error> {
         let session = self.session().ok_or(Error::NoAnswer)?;
         let acl = session.acl(path).await.ok();
-        match session.data(path).await {
-            Ok((data, stat)) => Ok(StoredZnode { stat, data: Some(data), acl }),
-            Err(Error::NoAuth) => {
-                let stat = session.stat(path).await?.ok_or(Error::NoNode)?;
-                Ok(StoredZnode { stat, data: None, acl })
-            }
-            Err(error) => Err(error),
-        }
+        let (data, stat, readable) = match session.data(path).await {
+            Ok((data, stat)) => (Bytes(data), stat, true),
+            Err(Error::NoAuth) => (Bytes(Vec::new()), session.stat(path).await?.ok_or(Error::NoNode)?, false),
+            Err(error) => return Err(error),
+        };
+        let path = path.clone();
+        Ok(Node { path, stat, readable, data, truncated: false, acl, recipe: None, part_of: None })
     }
 
     /// Lets the follower read znodes again whose ACLs have changed, because that fires no watch.
@@ -209,16 +195,12 @@ impl Mirror {
     fn publish(&self, next: impl FnOnce(&Revision) -> Option<Revision>) -> Arc<Revision> {
         let _publishing = self.shared.publishing.lock();
         let newest = self.current();
-        match next(&newest).map(Arc::new) {
-            None => newest,
-            Some(next) => {
-                self.shared.revisions.send_replace(next.clone());
-                if let Some(recorder) = self.shared.recorder.get() {
-                    recorder.try_send(next.clone()).ok();
-                }
-                next
-            }
+        let Some(next) = next(&newest).map(Arc::new) else { return newest };
+        self.shared.revisions.send_replace(next.clone());
+        if let Some(recorder) = self.shared.recorder.get() {
+            recorder.try_send(next.clone()).ok();
         }
+        next
     }
 }
 
@@ -252,15 +234,9 @@ impl Writer {
         self.publish();
     }
 
-    pub(super) fn set_reader(&mut self, reader: &Arc<Reader>, server_version: Option<String>) {
-        self.info.session = Some(reader.session.id());
-        self.info.server_version = server_version;
-        *self.mirror.shared.reader.lock() = Some(reader.clone());
-    }
-
-    pub(super) fn clear_session(&mut self) {
-        self.info.session = None;
-        *self.mirror.shared.reader.lock() = None;
+    pub(super) fn set_reader(&mut self, reader: Option<Arc<Reader>>) {
+        self.info.session = reader.as_ref().map(|reader| reader.session.id());
+        *self.mirror.shared.reader.lock() = reader;
     }
 
     /// Publishes the tree and the status as the next revision.

@@ -1,11 +1,10 @@
 //! The earlier values of changed znodes, the newest ones within a memory limit.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
 
 use parking_lot::Mutex;
 use zooscope_model::{Difference, Record, Tree, Znode, diff};
-use zooscope_protocol::{Stat, ZnodePath};
+use zooscope_protocol::ZnodePath;
 
 /// Records the value that each change replaces, and the last value of a changed znode that is deleted. Changes that follow each other
 /// faster than the mirror reads are missed.
@@ -17,26 +16,15 @@ pub struct ValueHistory {
 
 #[derive(Debug, Default)]
 struct Values {
-    by_path: HashMap<ZnodePath, VecDeque<EarlierValue>>,
+    by_path: HashMap<ZnodePath, VecDeque<Record>>,
     /// The path of each value, the oldest value first.
     oldest: VecDeque<ZnodePath>,
     bytes: usize,
 }
 
-/// A value that was replaced or deleted. Only the beginning of long data is known, see [`Tree::DATA_BYTES`].
-#[derive(Debug, Clone)]
-pub struct EarlierValue {
-    pub stat: Stat,
-    pub data: Arc<[u8]>,
-}
-
-impl EarlierValue {
-    /// The memory of a value in addition to its path and data, rounded up.
+fn memory_bytes(path: &ZnodePath, value: &Record) -> usize {
     const OVERHEAD_BYTES: usize = 256;
-
-    fn bytes(&self, path: &ZnodePath) -> usize {
-        Self::OVERHEAD_BYTES + 2 * path.as_str().len() + self.data.len()
-    }
+    OVERHEAD_BYTES + 2 * path.as_str().len() + value.data.len()
 }
 
 impl ValueHistory {
@@ -58,22 +46,21 @@ impl ValueHistory {
                 None => values.by_path.contains_key(&path),
             };
             if is_needed {
-                let Record { stat, data, .. } = old.clone();
-                values.add(path, EarlierValue { stat, data }, self.max_bytes);
+                values.add(path, old.clone(), self.max_bytes);
             }
         }
     }
 
     /// The earlier values of a znode, the newest first.
-    pub fn of(&self, path: &ZnodePath) -> Vec<EarlierValue> {
+    pub fn of(&self, path: &ZnodePath) -> Vec<Record> {
         let values = self.values.lock();
         values.by_path.get(path).map(|values| values.iter().rev().cloned().collect()).unwrap_or_default()
     }
 }
 
 impl Values {
-    fn add(&mut self, path: ZnodePath, value: EarlierValue, max_bytes: usize) {
-        self.bytes += value.bytes(&path);
+    fn add(&mut self, path: ZnodePath, value: Record, max_bytes: usize) {
+        self.bytes += memory_bytes(&path, &value);
         self.by_path.entry(path.clone()).or_default().push_back(value);
         self.oldest.push_back(path);
         while self.bytes > max_bytes
@@ -81,7 +68,7 @@ impl Values {
         {
             let Some(values) = self.by_path.get_mut(&path) else { continue };
             if let Some(value) = values.pop_front() {
-                self.bytes -= value.bytes(&path);
+                self.bytes -= memory_bytes(&path, &value);
             }
             if values.is_empty() {
                 self.by_path.remove(&path);
@@ -92,7 +79,7 @@ impl Values {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::Zxid;
+    use zooscope_protocol::{Stat, Zxid};
 
     use super::*;
 
@@ -103,7 +90,7 @@ mod tests {
     fn with(tree: &Tree, at: &str, czxid: i64, version: i32, data: &[u8]) -> Tree {
         let mut tree = tree.clone();
         let stat = Stat { czxid: Zxid(czxid), version, ..Stat::default() };
-        tree.put(&path(at), Record { stat, data: Arc::from(data), readable: true });
+        tree.put(&path(at), Record { stat, data: data.into(), readable: true });
         tree
     }
 
