@@ -298,7 +298,29 @@ fn describe_status(status: ClusterStatus) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_model::Record;
+    use zooscope_protocol::Stat;
+
     use super::*;
+    use crate::config::{Config, Flags};
+
+    #[test]
+    fn first_scan_records_no_earlier_values() {
+        let flags = Flags { zookeeper: vec!["localhost:2181".to_owned()], ..Flags::default() };
+        let config = Config::load_for_reading(&flags).unwrap();
+        let (mut writer, mirror) = create(&config.clusters[0], &config.limits, config.thresholds);
+        let path = ZnodePath::parse("/a").unwrap();
+        for (version, status) in
+            (0..).zip([ClusterStatus::Scanning, ClusterStatus::Live, ClusterStatus::Live])
+        {
+            let stat = Stat { version, ..Stat::default() };
+            writer.tree.put(&path, Record { stat, data: Arc::default(), readable: true });
+            writer.info.status = status;
+            writer.publish();
+        }
+        let versions: Vec<_> = mirror.values().of(&path).iter().map(|value| value.stat.version).collect();
+        assert_eq!(versions, [1], "the scan replaced version 0");
+    }
 
     #[test]
     fn tree_is_packed_after_it_shrank_to_a_quarter() {
