@@ -199,7 +199,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<App, Error> {
         let recorder = Recorder::start(&config, &mirror, &demand, &tasks, &stop);
         let (poller, session_reports) =
             SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics.session_queries);
-        tasks.spawn(poller.run(stop.clone()));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
         tasks.spawn(mirror::follow(cluster.clone(), writer, session_reports, stop.clone()));
         let monitor = Monitor::open(&config, &cluster.name, mirror.clone(), demand.clone(), alerts.clone())?;
         let monitor = Arc::new(monitor);

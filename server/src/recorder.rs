@@ -29,13 +29,13 @@ use zooscope_model::Revision;
 use zooscope_protocol::history::{RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timestamp, ZnodePath};
 
-use self::incidents::Moment;
 use self::periods::{Periods, RecordedFile, folder_bytes, remove_files};
 use self::writer::Writer;
+use crate::clock::{self, ClockReading};
 use crate::config::{self, Config};
 use crate::mirror::Mirror;
 use crate::session_info::Demand;
-use crate::{clock, telemetry};
+use crate::telemetry;
 
 pub use contention::ContentionQuery;
 pub use incidents::IncidentRecord;
@@ -55,7 +55,7 @@ pub struct Recorder(Arc<Shared>);
 struct Shared {
     folder: PathBuf,
     limits: config::History,
-    started: Moment,
+    started: ClockReading,
     periods: Mutex<Periods>,
     readers: Arc<Semaphore>,
     /// The moments that were last read.
@@ -66,7 +66,7 @@ impl Shared {
     /// Deletes old files. Returns whether the disk has room for new ones.
     fn make_room(&self, now: Timestamp) -> bool {
         // A clock that jumps forward must not delete the recording.
-        let now = now.min(Timestamp(self.started.time.0 + self.started.instant.elapsed().as_millis() as i64));
+        let now = now.min(self.started.expected_time());
         self.periods.lock().make_room(&self.folder, self.limits, now)
     }
 }
@@ -91,7 +91,7 @@ impl Recorder {
             periods: Mutex::new(periods),
             folder,
             limits: config.history,
-            started: Moment::now(),
+            started: ClockReading::now(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             moments: Mutex::default(),
         });

@@ -15,19 +15,19 @@ mod server_clock;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use futures::future::OptionFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
-use tokio_util::sync::CancellationToken;
+use tokio::time::{sleep_until, timeout};
 use zooscope_model::{LockWatches, SessionReport};
 use zooscope_protocol::{ClientInfo, SessionId, Timestamp, ZnodePath};
 
 pub use demand::Demand;
 
-use crate::clock;
+use crate::clock::ClockReading;
 use crate::config::Cluster;
 use crate::mirror::Mirror;
 use demand::RequestedInfo;
@@ -66,8 +66,8 @@ pub struct SessionPoller {
     answers: Vec<ServerAnswer>,
     merger: SessionMerger,
     clients: BTreeMap<SessionId, ClientInfo>,
-    /// When the sessions were last queried, by both clocks.
-    sessions_at: Option<(Instant, Timestamp)>,
+    /// When the sessions were last queried.
+    sessions_at: Option<ClockReading>,
     watches_at: Option<Instant>,
     watches: BTreeMap<ZnodePath, LockWatches>,
     /// When the watches of each lock were last queried.
@@ -117,23 +117,18 @@ impl SessionPoller {
         (poller, receiver)
     }
 
-    pub async fn run(mut self, cancel: CancellationToken) {
+    pub async fn run(mut self) {
         loop {
             let requested = self.demand.current(Instant::now());
             let due = self.due_queries(&requested);
             if due.sessions || !due.locks.is_empty() {
-                tokio::select! {
-                    () = cancel.cancelled() => return,
-                    () = self.query_servers(due) => {}
-                }
+                self.query_servers(due).await;
                 continue;
             }
-            let next = self.next_poll(&requested);
-            let demand = self.demand.clone();
+            let next_poll = OptionFuture::from(self.next_poll(&requested).map(|at| sleep_until(at.into())));
             tokio::select! {
-                () = cancel.cancelled() => return,
-                () = demand.wait_for_request() => {}
-                () = sleep_until_option(next) => self.discard_old(),
+                () = self.demand.wait_for_request() => {}
+                Some(()) = next_poll => self.discard_old(),
             }
         }
     }
@@ -142,7 +137,7 @@ impl SessionPoller {
     /// is queried earlier.
     fn due_queries(&self, requested: &RequestedInfo) -> DueQueries {
         let is_due = |at: Option<Instant>, interval: Duration| at.is_none_or(|at| at.elapsed() >= interval);
-        let sessions = requested.sessions && is_due(self.sessions_at.map(|(at, _)| at), POLL_INTERVAL);
+        let sessions = requested.sessions && is_due(self.sessions_at.map(|at| at.instant), POLL_INTERVAL);
         if !is_due(self.watches_at, WATCHES_INTERVAL) {
             return DueQueries { sessions, ..DueQueries::default() };
         }
@@ -166,7 +161,7 @@ impl SessionPoller {
 
     /// When to query or to discard next, unless there is a new request before.
     fn next_poll(&self, requested: &RequestedInfo) -> Option<Instant> {
-        let sessions_at = self.sessions_at.map(|(at, _)| at);
+        let sessions_at = self.sessions_at.map(|at| at.instant);
         let sessions = sessions_at.filter(|_| requested.sessions).map(|at| at + POLL_INTERVAL);
         let watches =
             requested.locks.iter().filter_map(|path| match self.watches_queried_at(requested, path) {
@@ -182,7 +177,7 @@ impl SessionPoller {
     }
 
     fn discard_old(&mut self) {
-        if self.has_report() && self.sessions_at.is_none_or(|(at, _)| at.elapsed() >= MAX_AGE) {
+        if self.has_report() && self.sessions_at.is_none_or(|at| at.instant.elapsed() >= MAX_AGE) {
             self.watches.clear();
             self.watches_queried.clear();
             self.reports.send_replace(Arc::default());
@@ -192,22 +187,22 @@ impl SessionPoller {
     /// Publishes the answers when all servers have answered, and once before if that takes long.
     async fn query_servers(&mut self, due: DueQueries) {
         let own = self.own_session().await;
-        let (now, wall) = (Instant::now(), clock::now());
+        let now = ClockReading::now();
         if due.sessions {
-            self.sessions_at = Some((now, wall));
+            self.sessions_at = Some(now);
             self.answers = self.servers.iter().map(|server| ServerAnswer::pending(&server.server)).collect();
         }
         if !due.candidates.is_empty() {
-            self.candidates_at = Some(now);
+            self.candidates_at = Some(now.instant);
             self.candidate_rounds = self.candidate_rounds.wrapping_add(1);
         }
         let locks = [due.locks, due.candidates].concat();
         if !locks.is_empty() {
-            self.watches_at = Some(now);
-            self.watches_queried = locks.iter().map(|lock| (lock.clone(), now)).collect();
+            self.watches_at = Some(now.instant);
+            self.watches_queried = locks.iter().map(|lock| (lock.clone(), now.instant)).collect();
         }
         let filter = &WatchFilter { chroot: self.chroot.clone(), locks };
-        let mut watchers: Vec<Option<WatchersResult>> = self.servers.iter().map(|_| None).collect();
+        let mut watchers = vec![None; self.servers.len()];
         // Moved out of `self`, so that answers can be published while other servers are still being queried.
         let mut servers = std::mem::take(&mut self.servers);
         let queries = servers.iter_mut().enumerate().map(|(index, server)| async move {
@@ -226,7 +221,7 @@ impl SessionPoller {
                     }
                     watchers[index] = found;
                 }
-                () = sleep_until(now + PARTIAL_RESULTS_AFTER), if !published => {
+                () = sleep_until((now.instant + PARTIAL_RESULTS_AFTER).into()), if !published => {
                     published = true;
                     // Without the watches: if some are missing, clients seem to wait for nothing.
                     self.publish(due.sessions, own);
@@ -236,7 +231,7 @@ impl SessionPoller {
         drop(queries);
         self.servers = servers;
         if !filter.locks.is_empty() {
-            self.store_watches(&filter.locks, watchers, wall);
+            self.store_watches(&filter.locks, watchers, now.time);
         }
         self.publish(due.sessions, own);
     }
@@ -266,7 +261,7 @@ impl SessionPoller {
 
     fn publish(&mut self, merge: bool, own: Option<OwnSession>) {
         if merge {
-            self.clients = self.merger.merge(&self.answers, own, (Instant::now(), clock::now()));
+            self.clients = self.merger.merge(&self.answers, own, ClockReading::now());
         }
         let sources = self.answers.iter().zip(&self.watch_errors).map(|(answer, watch_error)| {
             let mut source = answer.source.clone();
@@ -276,17 +271,10 @@ impl SessionPoller {
             source
         });
         self.reports.send_replace(Arc::new(SessionReport {
-            at: self.sessions_at.map(|(_, wall)| wall).unwrap_or_default(),
+            at: self.sessions_at.map(|at| at.time).unwrap_or_default(),
             clients: self.clients.clone(),
             sources: sources.collect(),
             watches: self.watches.clone(),
         }));
-    }
-}
-
-async fn sleep_until_option(at: Option<Instant>) {
-    match at {
-        Some(at) => sleep_until(at).await,
-        None => std::future::pending().await,
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
@@ -207,8 +207,7 @@ impl Follower {
         let mut reading: Option<BoxFuture<'_, Result<Answer, Error>>> = None;
         // Directories whose children may be incomplete.
         let mut unchecked = BTreeSet::new();
-        let mut seconds = interval(Duration::from_secs(1));
-        seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut seconds = clock::ticks(Duration::from_secs(1));
         let mut second = 0_u64;
         loop {
             tokio::select! {
@@ -423,8 +422,7 @@ enum Health {
 fn spawn_health_probe(session: Session, mirror: Mirror) -> (AbortOnDropHandle<()>, watch::Receiver<Health>) {
     let (sender, receiver) = watch::channel(Health::Healthy);
     let task = tokio::spawn(async move {
-        let mut seconds = interval(PROBE_INTERVAL);
-        seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut seconds = clock::ticks(PROBE_INTERVAL);
         let root = ZnodePath::root();
         loop {
             seconds.tick().await;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rusqlite::{Connection, Transaction, params};
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use zooscope_protocol::{Finding, FindingSubject, SessionId, Severity, Timestamp,
 
 use super::summary::KEEP_MS;
 use crate::auth::Visibility;
-use crate::clock;
+use crate::clock::ClockReading;
 
 /// How long a finding must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
@@ -35,19 +35,12 @@ pub struct IncidentRecord {
 /// The code and the subject of a finding.
 type Key = (String, FindingSubject);
 
-/// A moment by the monotonic clock, which measures durations, and by the wall clock.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Moment {
-    pub(super) instant: Instant,
-    pub(super) time: Timestamp,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Incidents {
     records: BTreeMap<u64, Arc<IncidentRecord>>,
     open: HashMap<Key, OpenIncident>,
     /// When the findings that may become incidents were first seen.
-    candidates: HashMap<Key, Moment>,
+    candidates: HashMap<Key, ClockReading>,
     /// The incidents that the last update closed.
     closed: Vec<u64>,
     /// Incidents that were changed or removed since the last save.
@@ -58,17 +51,11 @@ pub(super) struct Incidents {
 struct OpenIncident {
     id: u64,
     /// Since when the finding is gone.
-    gone_since: Option<Moment>,
+    gone_since: Option<ClockReading>,
 }
 
 /// An alert that is due, with the previously announced severity.
 pub(super) type DueAlert = (Arc<IncidentRecord>, Option<Severity>);
-
-impl Moment {
-    pub(super) fn now() -> Self {
-        Self { instant: Instant::now(), time: clock::now() }
-    }
-}
 
 impl IncidentRecord {
     fn is_muted(&self, now: Timestamp) -> bool {
@@ -78,12 +65,12 @@ impl IncidentRecord {
 
 impl Incidents {
     /// Continues after a restart. `queue_threshold` is how long findings about queues need to appear again.
-    pub(super) fn load(records: Vec<IncidentRecord>, queue_threshold: Duration, now: Moment) -> Self {
+    pub(super) fn load(records: Vec<IncidentRecord>, queue_threshold: Duration, now: ClockReading) -> Self {
         let mut incidents = Self::default();
         for record in records {
             if record.until.is_none() {
                 let is_queue = matches!(record.finding.about, FindingSubject::Queue(_));
-                let later = Moment { instant: now.instant + queue_threshold, time: now.time };
+                let later = ClockReading { instant: now.instant + queue_threshold, time: now.time };
                 let open = OpenIncident { id: record.id, gone_since: is_queue.then_some(later) };
                 incidents.open.insert((record.finding.code.clone(), record.finding.about.clone()), open);
             }
@@ -97,7 +84,7 @@ impl Incidents {
         &mut self,
         findings: &[Finding],
         sessions: impl Fn(&Finding) -> Vec<SessionId>,
-        now: Moment,
+        now: ClockReading,
     ) {
         let mut present: HashSet<Key> = HashSet::new();
         for finding in findings.iter().take_while(|finding| finding.severity >= Severity::Warn) {
@@ -170,7 +157,7 @@ impl Incidents {
         self.remove_old(now);
     }
 
-    fn close_old(&mut self, present: &HashSet<Key>, now: Moment) {
+    fn close_old(&mut self, present: &HashSet<Key>, now: ClockReading) {
         let is_over = |key: &Key, open: &mut OpenIncident| {
             let since = if present.contains(key) { None } else { Some(*open.gone_since.get_or_insert(now)) };
             since.is_some_and(|since| now.instant.saturating_duration_since(since.instant) >= MIN_DURATION)
@@ -298,6 +285,8 @@ pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentReco
 
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
     use super::super::summary::SummaryDatabase;
     use super::*;
 
@@ -312,9 +301,9 @@ mod tests {
             Self { incidents: Incidents::default(), start: Instant::now(), second: 0 }
         }
 
-        fn now(&self) -> Moment {
+        fn now(&self) -> ClockReading {
             let time = Timestamp(i64::try_from(self.second * 1_000).unwrap());
-            Moment { instant: self.start + Duration::from_secs(self.second), time }
+            ClockReading { instant: self.start + Duration::from_secs(self.second), time }
         }
 
         /// Returns each alert as its time, `+` or `-` and the severity.

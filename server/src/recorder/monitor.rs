@@ -6,18 +6,17 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rusqlite::Transaction;
-use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::history::ContentionMap;
 use zooscope_protocol::{Finding, FindingSubject, SessionId, Timestamp, ZnodePath};
 
 use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
-use super::incidents::{self, IncidentRecord, Incidents, Moment};
+use super::incidents::{self, IncidentRecord, Incidents};
 use super::summary::SummaryDatabase;
 use crate::alerts::{Alert, Alerts};
 use crate::auth::Visibility;
-use crate::clock;
+use crate::clock::{self, ClockReading};
 use crate::config::Config;
 use crate::mirror::Mirror;
 use crate::session_info::Demand;
@@ -66,7 +65,7 @@ impl Monitor {
             tracing::error!(cluster, error = error_chain(&error), "earlier incidents cannot be read");
             Vec::new()
         });
-        let incidents = Incidents::load(records, queue_threshold, Moment::now());
+        let incidents = Incidents::load(records, queue_threshold, ClockReading::now());
         Ok(Self {
             cluster: cluster.to_owned(),
             mirror,
@@ -81,8 +80,7 @@ impl Monitor {
     }
 
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut ticks = tokio::time::interval(INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = clock::ticks(INTERVAL);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let monitor = self.clone();
             // The findings of a large cluster take a while.
@@ -93,7 +91,7 @@ impl Monitor {
     }
 
     fn observe(&self) {
-        let (revision, now) = (self.mirror.current(), Moment::now());
+        let (revision, now) = (self.mirror.current(), ClockReading::now());
         let mut sampling = self.sampling.lock();
         if !revision.info.status.allows_actions() {
             sampling.blocked.pause();
@@ -111,11 +109,11 @@ impl Monitor {
             self.incidents.lock().open_locks().take(MAX_WATCHED_LOCKS).cloned().collect();
         let is_needed = !locks.is_empty() || views::contended_locks(&revision).next().is_some();
         if is_needed && is_due(&mut sampling.session_info_at, SESSION_INFO_INTERVAL, now.instant) {
-            self.session_info.request_watches(&locks, Timestamp::default(), tokio::time::Instant::now());
+            self.session_info.request_watches(&locks, Timestamp::default(), now.instant);
         }
     }
 
-    fn update_incidents(&self, revision: &Revision, now: Moment) {
+    fn update_incidents(&self, revision: &Revision, now: ClockReading) {
         // This takes a while in a large cluster, so it comes before the lock.
         let findings = views::all_findings(revision);
         let sessions = |finding: &Finding| affected_sessions(revision, finding);

@@ -19,7 +19,7 @@ use zooscope_protocol::{
 use super::Shared;
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::periods::{RecordedFile, remove_file};
-use crate::clock;
+use crate::clock::{self, ClockReading};
 use crate::mirror::Mirror;
 use crate::session_info::Demand;
 use crate::storage::create_private_folder;
@@ -54,8 +54,7 @@ pub(super) struct Writer {
     /// Why the next file does not continue the last one.
     cause: Option<String>,
     next_attempt: Instant,
-    /// Both clocks at the last tick.
-    clocks: (Instant, Timestamp),
+    last_tick: ClockReading,
     ticks: u64,
     /// The addresses of clients that own ephemeral znodes.
     clients: HashMap<SessionId, String>,
@@ -108,7 +107,7 @@ impl Writer {
             recording: None,
             cause: Some(cause),
             next_attempt: Instant::now(),
-            clocks: (Instant::now(), clock::now()),
+            last_tick: ClockReading::now(),
             ticks: 0,
             clients: HashMap::new(),
         }
@@ -117,7 +116,6 @@ impl Writer {
     pub(super) fn run(mut self, stop: &CancellationToken) {
         /// How old a revision may be when it arrives.
         const MAX_DELAY_MS: i64 = 100;
-        let mut last_tick = Instant::now();
         while !stop.is_cancelled() {
             match self.revisions.try_recv() {
                 Ok(revision) => self.receive(revision),
@@ -127,8 +125,7 @@ impl Writer {
                 }
                 Err(TryRecvError::Disconnected) => break,
             }
-            if last_tick.elapsed() >= COMMIT_INTERVAL {
-                last_tick = Instant::now();
+            if self.last_tick.instant.elapsed() >= COMMIT_INTERVAL {
                 self.tick();
             }
         }
@@ -317,10 +314,9 @@ impl Writer {
     /// Begins a new file if the clock was set: the times in one file never decrease.
     fn check_clock(&mut self) {
         const MAX_DRIFT_MS: i64 = 1_000;
-        let (before, now) = (self.clocks, (Instant::now(), clock::now()));
-        self.clocks = now;
-        let elapsed = i64::try_from(now.0.duration_since(before.0).as_millis()).unwrap_or(i64::MAX);
-        let drift = (now.1.0 - before.1.0).saturating_sub(elapsed);
+        let expected = self.last_tick.expected_time();
+        self.last_tick = ClockReading::now();
+        let drift = self.last_tick.time.0 - expected.0;
         if drift.abs() <= MAX_DRIFT_MS {
             return;
         }
@@ -333,7 +329,7 @@ impl Writer {
             self.shared.periods.lock().open_gap.get_or_insert(gap);
         }
         self.cause = Some(cause);
-        self.seen_until = now.1;
+        self.seen_until = self.last_tick.time;
     }
 }
 

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::Instant;
 use zooscope_protocol::{Timestamp, View, ZnodePath};
 
 /// How long a request counts. Open pages renew theirs with each heartbeat.

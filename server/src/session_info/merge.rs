@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use tokio::time::Instant;
 use zooscope_protocol::{ClientInfo, SessionId, Timestamp};
 
 use super::server::ServerAnswer;
 use super::server_clock::ServerClock;
+use crate::clock::ClockReading;
 
 /// How late a request may extend its session's expiry: by one tick, 3 s by default (`ZooKeeperServer.DEFAULT_TICK_TIME`), and half a
 /// tick until a follower reports it to the leader.
@@ -27,12 +27,11 @@ pub(super) struct OwnSession {
 }
 
 impl SessionMerger {
-    /// `now` and `wall` are the same moment.
     pub(super) fn merge(
         &mut self,
         answers: &[ServerAnswer],
         own: Option<OwnSession>,
-        (now, wall): (Instant, Timestamp),
+        now: ClockReading,
     ) -> BTreeMap<SessionId, ClientInfo> {
         let mut clients: BTreeMap<SessionId, ClientInfo> = BTreeMap::new();
         let mut remaining_ms = BTreeMap::new();
@@ -58,8 +57,8 @@ impl SessionMerger {
             }
             for (session, expiry) in &dump.expiries {
                 let client = clients.entry(*session).or_default();
-                if let Some(remaining) = clock.remaining_ms(*expiry, now) {
-                    client.expires = Some(Timestamp(wall.0.saturating_add(remaining)));
+                if let Some(remaining) = clock.remaining_ms(*expiry, now.instant) {
+                    client.expires = Some(Timestamp(now.time.0.saturating_add(remaining)));
                     remaining_ms.insert(*session, remaining);
                 }
             }
@@ -90,7 +89,7 @@ fn is_silent(remaining_ms: i64, timeout_ms: i64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::time::{Duration, Instant};
 
     use zooscope_protocol::{SessionSource, SourceKind};
 
@@ -115,13 +114,18 @@ mod tests {
         }
     }
 
+    fn after_seconds(seconds: u64) -> ClockReading {
+        let time = Timestamp(1_000_000 + seconds as i64 * 1_000);
+        ClockReading { instant: Instant::now() + Duration::from_secs(seconds), time }
+    }
+
     fn silent(server: &str) -> ServerAnswer {
         ServerAnswer { connections: None, dump: None, ..answer(server, &[], &[]) }
     }
 
     #[test]
     fn session_is_merged_from_all_servers() {
-        let now = (Instant::now(), Timestamp(1_000_000));
+        let now = after_seconds(0);
         // The leader's clock shows about 500,000: the console's session has just sent a request, and expires in 10 s.
         let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (2, 507_000), (3, 503_000)]);
         let follower = answer("b:1", &[(2, "c:2")], &[]);
@@ -140,7 +144,7 @@ mod tests {
     /// Whether session 3 is connected. It has a timeout of 30 s and expires in `left_ms`. The leader has no connection of it.
     fn is_connected(follower_answers: bool, left_ms: i64) -> Option<bool> {
         let mut merger = SessionMerger::default();
-        let now = (Instant::now(), Timestamp(1_000_000));
+        let now = after_seconds(0);
         let mut follower = answer("b:1", &[], &[]);
         follower.dump =
             Some(SessionDump { timeouts: [(SessionId(3), 30_000)].into(), ..SessionDump::default() });
@@ -164,7 +168,7 @@ mod tests {
         follower.dump =
             Some(SessionDump { timeouts: [(SessionId(3), 30_000)].into(), ..SessionDump::default() });
         for poll in 0..30 {
-            let now = (Instant::now() + Duration::from_secs(5 * poll), Timestamp(1_000_000));
+            let now = after_seconds(5 * poll);
             let clients = merger.merge(std::slice::from_ref(&follower), Some(OWN), now);
             assert_eq!(clients[&SessionId(3)].connected, None);
         }
@@ -173,22 +177,19 @@ mod tests {
     #[test]
     fn session_timeout_is_remembered_after_disconnect() {
         let mut merger = SessionMerger::default();
-        let now = (Instant::now(), Timestamp(1_000_000));
-        merger.merge(
-            &[answer("a:1", &[(1, "c:1"), (3, "c:3")], &[(1, 510_000), (3, 508_000)])],
-            Some(OWN),
-            now,
-        );
-        let later = (now.0 + Duration::from_secs(8), Timestamp(1_008_000));
+        let now = after_seconds(0);
+        let connected = answer("a:1", &[(1, "c:1"), (3, "c:3")], &[(1, 510_000), (3, 508_000)]);
+        merger.merge(&[connected], Some(OWN), now);
+        let later = after_seconds(8);
         let lost =
-            ServerAnswer { at: later.0, ..answer("a:1", &[(1, "c:1")], &[(1, 518_000), (3, 508_000)]) };
+            ServerAnswer { at: later.instant, ..answer("a:1", &[(1, "c:1")], &[(1, 518_000), (3, 508_000)]) };
         let client = &merger.merge(&[lost], Some(OWN), later)[&SessionId(3)];
         assert_eq!((client.timeout_ms, client.connected), (Some(8_000), Some(false)));
     }
 
     #[test]
     fn unanswered_query_leaves_connection_state_unknown() {
-        let now = (Instant::now(), Timestamp(1_000_000));
+        let now = after_seconds(0);
         let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (3, 503_000)]);
         let clients = SessionMerger::default().merge(&[leader, silent("b:1")], Some(OWN), now);
         assert_eq!(clients[&SessionId(3)].connected, None);
@@ -197,7 +198,7 @@ mod tests {
 
     #[test]
     fn expiry_needs_the_console_session() {
-        let now = (Instant::now(), Timestamp(1_000_000));
+        let now = after_seconds(0);
         let clients = SessionMerger::default().merge(&[answer("a:1", &[], &[(3, 503_000)])], None, now);
         assert_eq!(clients[&SessionId(3)].expires, None);
     }

@@ -1,8 +1,8 @@
 //! Queries one server through its AdminServer or, if that is not available, with four-letter words.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use zooscope_protocol::{SessionSource, SourceKind};
 
 use super::QueryCounts;

@@ -5,9 +5,7 @@
 //! most one tick. The smallest offset of several samples is the best one, because it contains the smallest part of a tick.
 
 use std::collections::VecDeque;
-use std::time::Duration;
-
-use tokio::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The samples of about a minute.
 const MAX_SAMPLES: usize = 12;

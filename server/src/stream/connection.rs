@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_tungstenite::tungstenite;
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
@@ -106,8 +106,7 @@ impl Connection<'_> {
         let mut views = UserViews { app, principal, max_age: Duration::ZERO, stale: Cell::new(false) };
         let mut subscriptions = Subscriptions::new(app.config.limits.subscriptions);
         let mut changes: Vec<_> = app.clusters.iter().map(MirroredCluster::changes).collect();
-        let mut heartbeats = interval(HEARTBEAT_INTERVAL);
-        heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut heartbeats = clock::ticks(HEARTBEAT_INTERVAL);
         let mut last_received = Instant::now();
         let mut update_interval = UpdateInterval::new(app.streams.epoch);
         let mut has_changes = false;
