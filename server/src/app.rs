@@ -102,7 +102,7 @@ pub struct MirroredCluster {
     pub session_info: Demand,
     mirror: Mirror,
     monitor: Arc<Monitor>,
-    recorder: Recorder,
+    recorder: Arc<Recorder>,
     /// The newest revision as restricted users see it.
     visible: Arc<VisibleRevisions>,
 }
@@ -128,7 +128,7 @@ impl MirroredCluster {
         config: Cluster,
         mirror: Mirror,
         session_info: Demand,
-        recorder: Recorder,
+        recorder: Arc<Recorder>,
         monitor: Arc<Monitor>,
     ) -> Self {
         Self { config, session_info, mirror, recorder, monitor, visible: Arc::default() }

@@ -48,11 +48,8 @@ const MAX_QUEUED: usize = 1_024;
 const MAX_READERS: usize = 2;
 
 /// The recording of one cluster.
-#[derive(Debug, Clone)]
-pub struct Recorder(Arc<Shared>);
-
 #[derive(Debug)]
-struct Shared {
+pub struct Recorder {
     folder: PathBuf,
     limits: config::History,
     started: ClockReading,
@@ -60,15 +57,6 @@ struct Shared {
     readers: Arc<Semaphore>,
     /// The moments that were last read.
     moments: Mutex<VecDeque<Arc<Revision>>>,
-}
-
-impl Shared {
-    /// Deletes old files. Returns whether the disk has room for new ones.
-    fn make_room(&self, now: Timestamp) -> bool {
-        // A clock that jumps forward must not delete the recording.
-        let now = now.min(self.started.expected_time());
-        self.periods.lock().make_room(&self.folder, self.limits, now)
-    }
 }
 
 impl Recorder {
@@ -79,7 +67,7 @@ impl Recorder {
         session_info: &Demand,
         tasks: &TaskTracker,
         stop: &CancellationToken,
-    ) -> Self {
+    ) -> Arc<Self> {
         let folder = config.data_dir.join("history").join(&mirror.current().info.name);
         let periods = if config.history.keep_days > 0 {
             Periods::load(&folder)
@@ -87,7 +75,7 @@ impl Recorder {
             remove_files(&folder);
             Periods::default()
         };
-        let shared = Arc::new(Shared {
+        let recorder = Arc::new(Self {
             periods: Mutex::new(periods),
             folder,
             limits: config.history,
@@ -98,20 +86,21 @@ impl Recorder {
         if config.history.keep_days > 0 {
             let (sender, revisions) = sync_channel(MAX_QUEUED);
             let masks = config.audit.masks.clone();
-            let writer = Writer::new(shared.clone(), mirror.clone(), session_info.clone(), masks, revisions);
+            let writer =
+                Writer::new(recorder.clone(), mirror.clone(), session_info.clone(), masks, revisions);
             mirror.record_to(sender);
             let stop = stop.clone();
             tasks.spawn_blocking(move || writer.run(&stop));
         }
-        Self(shared)
+        recorder
     }
 
     /// The time range of the recording, which may have gaps.
     pub fn period(&self) -> RecordedPeriod {
-        let periods = self.0.periods.lock();
+        let periods = self.periods.lock();
         RecordedPeriod {
             since: periods.files.iter().map(|file| file.since).min(),
-            bytes: folder_bytes(&self.0.folder),
+            bytes: folder_bytes(&self.folder),
             dropped: periods.dropped,
             gaps: periods.gaps(),
         }
@@ -121,11 +110,10 @@ impl Recorder {
     pub async fn revision_at(&self, at: Timestamp, newest: &Revision) -> Result<Arc<Revision>, Refusal> {
         const MAX_CACHED: usize = 4;
         let file = self.file_at(at).await?;
-        let known = self.0.moments.lock().iter().find(|revision| revision.at == at).cloned();
-        if let Some(known) = known {
-            return Ok(known);
+        if let Some(cached) = self.moments.lock().iter().find(|revision| revision.at == at) {
+            return Ok(cached.clone());
         }
-        let gap = self.gap_at(at);
+        let gap = self.gaps(at, Timestamp(at.0 + 1)).pop();
         // The next file may begin before this time.
         let is_final = gap.as_ref().map_or(file.until >= at, |gap| gap.until.is_some());
         let info = ClusterInfo {
@@ -144,7 +132,7 @@ impl Recorder {
         });
         let revision = revision.await?;
         if is_final {
-            let mut moments = self.0.moments.lock();
+            let mut moments = self.moments.lock();
             moments.truncate(MAX_CACHED - 1);
             moments.push_front(revision.clone());
         }
@@ -159,7 +147,7 @@ impl Recorder {
         lock: Option<ZnodePath>,
         is_visible: impl Fn(&ZnodePath) -> bool + Send + 'static,
     ) -> Result<Option<Timestamp>, Refusal> {
-        let mut files = self.0.periods.lock().files.clone();
+        let mut files = self.periods.lock().files.clone();
         match direction {
             Direction::Next => files.retain(|file| file.until > from),
             Direction::Previous => {
@@ -190,10 +178,8 @@ impl Recorder {
         const MAX_CONTENDERS: usize = 100_000;
         // Right after the start there is no file yet.
         self.wait_until_written(Timestamp::default()).await;
-        let (files, gaps) = {
-            let periods = self.0.periods.lock();
-            (periods.files.clone(), periods.gaps())
-        };
+        let files = self.periods.lock().files.clone();
+        let gaps = self.gaps(from, to);
         let records = self.read(move || {
             let mut records = LockRecords::new(lock.clone(), from, to, gaps);
             let mut until = from;
@@ -219,11 +205,11 @@ impl Recorder {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         const MAX_POLLS: usize = 60;
         let is_written = || {
-            let periods = self.0.periods.lock();
+            let periods = self.periods.lock();
             periods.open_gap.is_some() || periods.files.last().is_some_and(|file| file.until >= at)
         };
         for _ in 0..MAX_POLLS {
-            if self.0.limits.keep_days == 0 || is_written() {
+            if self.limits.keep_days == 0 || is_written() {
                 return true;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -236,14 +222,14 @@ impl Recorder {
         if at > clock::now() {
             return Err(Refusal::new(RefusalCode::BadRequest, "`at` is in the future"));
         }
-        if !self.wait_until_written(at).await && !self.0.periods.lock().files.is_empty() {
+        if !self.wait_until_written(at).await && !self.periods.lock().files.is_empty() {
             return Err(Refusal::new(RefusalCode::Busy, "this moment is not recorded yet; try again"));
         }
-        let periods = self.0.periods.lock();
+        let periods = self.periods.lock();
         periods.file_at(at).cloned().ok_or_else(|| {
             let detail = match periods.files.first() {
                 Some(first) => format!("nothing was recorded before {:#}", first.since),
-                None if self.0.limits.keep_days == 0 => {
+                None if self.limits.keep_days == 0 => {
                     "nothing is recorded, because `history.keep_days` is 0 in the configuration".to_owned()
                 }
                 None => "nothing has been recorded yet; try again in a moment".to_owned(),
@@ -252,13 +238,16 @@ impl Recorder {
         })
     }
 
-    fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
-        self.gaps(at, Timestamp(at.0 + 1)).pop()
+    /// Deletes old files. Returns whether the disk has room for new ones.
+    fn make_room(&self, now: Timestamp) -> bool {
+        // A clock that jumps forward must not delete the recording.
+        let now = now.min(self.started.expected_time());
+        self.periods.lock().make_room(&self.folder, self.limits, now)
     }
 
     /// The times without a recording in a range, the oldest first.
     pub fn gaps(&self, from: Timestamp, to: Timestamp) -> Vec<RecordingGap> {
-        let mut gaps = self.0.periods.lock().gaps();
+        let mut gaps = self.periods.lock().gaps();
         gaps.retain(|gap| gap.since < to && gap.until.is_none_or(|until| from < until));
         gaps
     }
@@ -272,7 +261,7 @@ impl Recorder {
             let detail = "the recording of this time cannot be read; see the server's log";
             Refusal::new(RefusalCode::Internal, detail)
         };
-        let permit = self.0.readers.clone().acquire_owned().await.map_err(|error| failed(&error))?;
+        let permit = self.readers.clone().acquire_owned().await.map_err(|error| failed(&error))?;
         let result = tokio::task::spawn_blocking(move || {
             // The query continues after its caller is cancelled, so it owns the permit.
             let _permit = permit;

@@ -24,6 +24,8 @@ pub(super) struct ZnodeRecord {
     pub(super) acquired: Option<Timestamp>,
     pub(super) end: Option<ContenderEnd>,
     pub(super) is_observed: bool,
+    /// `false` if the znode ended between two files.
+    pub(super) is_end_observed: bool,
 }
 
 /// In which direction the nearest change is searched.
@@ -101,7 +103,7 @@ pub(super) fn nearest_change(
     let mut changes = file.prepare(&sql)?;
     let lock = lock.map(|lock| lock.as_str().as_bytes());
     loop {
-        let page = changes.query_map(params![from.0, lock], |row| Ok((read_path(row, 0)?, row.get(2)?)))?;
+        let page = changes.query_map(params![from.0, lock], |row| Ok((read_path(row)?, row.get(2)?)))?;
         let page: Vec<(ZnodePath, i64)> = page.collect::<rusqlite::Result<_>>()?;
         if let Some((_, at)) = page.iter().find(|(path, _)| is_visible(path)) {
             return Ok(Some(Timestamp(*at)));
@@ -169,21 +171,22 @@ fn read_znodes(
         };
         let end = row.get::<_, Option<u8>>(18)?.and_then(|end| ENDS.get(usize::from(end)).copied());
         Ok(ZnodeRecord {
-            path: read_path(row, 0)?,
+            path: read_path(row)?,
             znode,
             since: time(15)?.unwrap_or_default(),
             until: time(16)?,
             acquired: time(17)?,
             end,
             is_observed: row.get(19)?,
+            is_end_observed: true,
         })
     })?;
     records.collect()
 }
 
-/// The path of a znode from its directory and its name, which is empty for the root.
-fn read_path(row: &Row<'_>, column: usize) -> rusqlite::Result<ZnodePath> {
-    let (directory, name): (Option<Vec<u8>>, String) = (row.get(column)?, row.get(column + 1)?);
+/// The path of a znode from the first two columns: its directory and its name, which is empty for the root.
+fn read_path(row: &Row<'_>) -> rusqlite::Result<ZnodePath> {
+    let (directory, name): (Option<Vec<u8>>, String) = (row.get(0)?, row.get(1)?);
     let directory = parse_path(directory).unwrap_or_default();
     Ok(directory.child(&name).unwrap_or(directory))
 }

@@ -1,7 +1,6 @@
 //! Builds the timeline of a lock from consecutive recording files.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::history::{LockDurations, LockTimeline, Percentiles, RecordedContender, RecordingGap};
@@ -17,22 +16,12 @@ pub struct LockRecords {
     to: Timestamp,
     gaps: Vec<RecordingGap>,
     moment: RecordedMoment,
-    contenders: BTreeMap<(ZnodePath, Zxid), Contender>,
-}
-
-#[derive(Debug)]
-struct Contender {
-    record: ZnodeRecord,
-    /// Whether the console saw when it ended.
-    is_end_observed: bool,
+    contenders: BTreeMap<(ZnodePath, Zxid), ZnodeRecord>,
 }
 
 impl LockRecords {
     pub(super) fn new(lock: ZnodePath, from: Timestamp, to: Timestamp, gaps: Vec<RecordingGap>) -> Self {
-        let is_in_range = |gap: &RecordingGap| gap.since < to && gap.until.is_none_or(|until| until > from);
-        let gaps = gaps.into_iter().filter(is_in_range).collect();
-        let (moment, contenders) = (RecordedMoment::default(), BTreeMap::new());
-        Self { lock, from, to, gaps, moment, contenders }
+        Self { lock, from, to, gaps, moment: RecordedMoment::default(), contenders: BTreeMap::new() }
     }
 
     pub(super) fn contender_count(&self) -> usize {
@@ -41,14 +30,14 @@ impl LockRecords {
 
     /// Whether a later file may tell when a contender ended.
     pub(super) fn has_open(&self) -> bool {
-        self.contenders.values().any(|contender| contender.record.until.is_none())
+        self.contenders.values().any(|contender| contender.until.is_none())
     }
 
     /// Adds the records of the next file. `until` is the end of the one before.
     pub(super) fn add(&mut self, records: Vec<ZnodeRecord>, moment: RecordedMoment, until: Timestamp) {
         // A contender that is not in the next file ended between the two.
-        for contender in self.contenders.values_mut().filter(|contender| contender.record.until.is_none()) {
-            (contender.record.until, contender.is_end_observed) = (Some(until), false);
+        for contender in self.contenders.values_mut().filter(|contender| contender.until.is_none()) {
+            (contender.until, contender.is_end_observed) = (Some(until), false);
         }
         let RecordedMoment { declarations, znodes, clients, .. } = moment;
         self.moment.declarations = declarations;
@@ -56,17 +45,14 @@ impl LockRecords {
         self.moment.clients.extend(clients);
         for record in records {
             self.moment.znodes.insert(record.path.clone(), record.znode.clone());
-            match self.contenders.entry((record.path.clone(), record.znode.record.stat.czxid)) {
-                Entry::Vacant(vacant) => drop(vacant.insert(Contender { record, is_end_observed: true })),
-                Entry::Occupied(mut known) => {
-                    let Contender { record: known, is_end_observed } = known.get_mut();
-                    if known.acquired.is_none() && record.acquired.is_some() {
-                        known.acquired = record.acquired;
-                        known.is_observed &= record.is_observed;
-                    }
-                    (known.until, known.end, *is_end_observed) = (record.until, record.end, true);
-                }
+            let ZnodeRecord { acquired, is_observed, until, end, .. } = record;
+            let key = (record.path.clone(), record.znode.record.stat.czxid);
+            let contender = self.contenders.entry(key).or_insert(record);
+            if contender.acquired.is_none() && acquired.is_some() {
+                contender.acquired = acquired;
+                contender.is_observed &= is_observed;
             }
+            (contender.until, contender.end, contender.is_end_observed) = (until, end, true);
         }
     }
 
@@ -79,7 +65,7 @@ impl LockRecords {
     pub fn timeline(self, limit: usize, member: impl Fn(&ZnodePath) -> Option<Member>) -> LockTimeline {
         let Self { lock, from, to, gaps, contenders, .. } = self;
         let visible = contenders.into_values().filter_map(|contender| {
-            let member = member(&contender.record.path)?;
+            let member = member(&contender.path)?;
             Some((contender, member))
         });
         let contenders = merge_places(&lock, visible.collect());
@@ -98,7 +84,7 @@ impl LockRecords {
     }
 }
 
-fn recorded_contender(Contender { record, .. }: Contender, member: Member) -> RecordedContender {
+fn recorded_contender(record: ZnodeRecord, member: Member) -> RecordedContender {
     RecordedContender {
         name: member.name,
         mode: member.mode,
@@ -114,21 +100,21 @@ fn recorded_contender(Contender { record, .. }: Contender, member: Member) -> Re
 }
 
 /// A client of a semaphore queues in one directory before it creates its lease in another. Both znodes are one contender.
-fn merge_places(lock: &ZnodePath, contenders: Vec<(Contender, Member)>) -> Vec<(Contender, Member)> {
+fn merge_places(lock: &ZnodePath, contenders: Vec<(ZnodeRecord, Member)>) -> Vec<(ZnodeRecord, Member)> {
     let is_place = |path: &ZnodePath| {
         let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
         path != lock && path.parent().is_some_and(is_part)
     };
     let (places, mut merged): (Vec<_>, Vec<_>) =
-        contenders.into_iter().partition(|(contender, _)| is_place(&contender.record.path));
+        contenders.into_iter().partition(|(contender, _)| is_place(&contender.path));
     let leases = merged.iter().enumerate();
     let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> =
-        leases.map(|(index, (lease, member))| ((member.session, lease.record.since), index)).collect();
+        leases.map(|(index, (lease, member))| ((member.session, lease.since), index)).collect();
     for (place, member) in places {
-        let (since, until) = (place.record.since, place.record.until.unwrap_or(Timestamp(i64::MAX)));
+        let (since, until) = (place.since, place.until.unwrap_or(Timestamp(i64::MAX)));
         let lease = leases.range((member.session, since)..=(member.session, until)).next();
         match lease.and_then(|(_, index)| merged.get_mut(*index)) {
-            Some((lease, _)) => lease.record.since = since,
+            Some((lease, _)) => lease.since = since,
             None => merged.push((place, member)),
         }
     }
@@ -136,22 +122,24 @@ fn merge_places(lock: &ZnodePath, contenders: Vec<(Contender, Member)>) -> Vec<(
 }
 
 /// Only times count of which the console saw both ends.
-fn durations(contenders: &[(Contender, Member)], from: Timestamp, to: Timestamp) -> LockDurations {
+fn durations(contenders: &[(ZnodeRecord, Member)], from: Timestamp, to: Timestamp) -> LockDurations {
     let is_in_range = |at: Timestamp| from <= at && at < to;
     let (mut held, mut waited, mut hand_over) = (Vec::new(), Vec::new(), Vec::new());
-    let records = || contenders.iter().map(|(contender, _)| (&contender.record, contender.is_end_observed));
+    let records = || contenders.iter().map(|(record, _)| record);
     let mut released: Vec<Timestamp> =
-        records().filter(|(record, _)| record.acquired.is_some()).filter_map(|(it, _)| it.until).collect();
+        records().filter_map(|record| record.acquired.and(record.until)).collect();
     released.sort_unstable();
     let mut acquisitions = 0;
-    for (record, is_end_observed) in records() {
+    for record in records() {
         let Some(acquired) = record.acquired.filter(|at| is_in_range(*at)) else { continue };
         acquisitions += 1;
         if !record.is_observed {
             continue;
         }
         waited.push(record.since.millis_until(acquired));
-        held.extend(record.until.filter(|_| is_end_observed).map(|ended| acquired.millis_until(ended)));
+        held.extend(
+            record.until.filter(|_| record.is_end_observed).map(|ended| acquired.millis_until(ended)),
+        );
         let before = released.partition_point(|at| *at <= acquired).checked_sub(1);
         let before = before.map(|index| released[index]).filter(|at| record.since <= *at);
         hand_over.extend(before.map(|at| at.millis_until(acquired)));

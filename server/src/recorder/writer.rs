@@ -16,7 +16,7 @@ use zooscope_protocol::{
     ClusterStatus, Event, EventKind, PathPattern, Queue, SessionId, Timestamp, View, ZnodePath, Zxid,
 };
 
-use super::Shared;
+use super::Recorder;
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::periods::{RecordedFile, remove_file};
 use crate::clock::{self, ClockReading};
@@ -41,7 +41,7 @@ const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Debug)]
 pub(super) struct Writer {
-    shared: Arc<Shared>,
+    recorder: Arc<Recorder>,
     mirror: Mirror,
     session_info: Demand,
     /// Znodes whose data is not recorded.
@@ -85,19 +85,19 @@ struct EndedZnode {
 
 impl Writer {
     pub(super) fn new(
-        shared: Arc<Shared>,
+        recorder: Arc<Recorder>,
         mirror: Mirror,
         session_info: Demand,
         masks: Vec<PathPattern>,
         revisions: Receiver<Arc<Revision>>,
     ) -> Self {
         let cause = "The console was not running.".to_owned();
-        let mut periods = shared.periods.lock();
+        let mut periods = recorder.periods.lock();
         let last = periods.files.last().map(|file| file.until);
         periods.open_gap = last.map(|since| RecordingGap { since, until: None, cause: cause.clone() });
         drop(periods);
         Self {
-            shared,
+            recorder,
             newest: mirror.current(),
             mirror,
             session_info,
@@ -148,7 +148,7 @@ impl Writer {
     fn record(&mut self, missed: u64) -> Result<(), Error> {
         let (newest, at) = (self.newest.clone(), self.seen_until);
         let Some(recording) = &mut self.recording else { return self.resume() };
-        let mut periods = self.shared.periods.lock();
+        let mut periods = self.recorder.periods.lock();
         periods.dropped += missed;
         if newest.info.status != ClusterStatus::Live {
             let stale_ms = self.mirror.stats().stale_ms.and_then(|ms| i64::try_from(ms).ok());
@@ -221,7 +221,7 @@ impl Writer {
         if self.newest.info.status != ClusterStatus::Live {
             return Ok(recording.file.commit(recording.until)?);
         }
-        if self.ticks.is_multiple_of(MINUTE) && !self.shared.make_room(self.seen_until) {
+        if self.ticks.is_multiple_of(MINUTE) && !self.recorder.make_room(self.seen_until) {
             return Err(Error::DiskFull);
         }
         if self.ticks.is_multiple_of(QUEUES_INTERVAL) {
@@ -235,7 +235,7 @@ impl Writer {
         }
         recording.file.commit(self.seen_until)?;
         recording.until = self.seen_until;
-        if let Some(file) = self.shared.periods.lock().files.last_mut() {
+        if let Some(file) = self.recorder.periods.lock().files.last_mut() {
             file.until = self.seen_until;
         }
         if is_full { self.begin_file() } else { Ok(()) }
@@ -243,12 +243,12 @@ impl Writer {
 
     /// Begins a file with everything that exists now.
     fn begin_file(&mut self) -> Result<(), Error> {
-        let folder = &self.shared.folder;
+        let folder = &self.recorder.folder;
         create_private_folder(folder)?;
-        if !self.shared.make_room(self.seen_until) {
+        if !self.recorder.make_room(self.seen_until) {
             return Err(Error::DiskFull);
         }
-        let path = self.shared.periods.lock().next_path(folder);
+        let path = self.recorder.periods.lock().next_path(folder);
         self.write_first_state(&path).inspect_err(|_| remove_file(&path))
     }
 
@@ -284,7 +284,7 @@ impl Writer {
         recording.file.commit(since)?;
         recording.first_size = recording.file.size()?;
         self.recording = Some(recording);
-        let mut periods = self.shared.periods.lock();
+        let mut periods = self.recorder.periods.lock();
         periods.open_gap = None;
         periods.files.push(RecordedFile {
             path: path.to_owned(),
@@ -302,7 +302,7 @@ impl Writer {
             let cluster = &self.newest.info.name;
             tracing::error!(cluster, error = %error_chain(error), "cannot record the history; trying again");
         }
-        let mut periods = self.shared.periods.lock();
+        let mut periods = self.recorder.periods.lock();
         let since = periods.files.last().map_or(self.seen_until, |file| file.until);
         periods.open_gap = Some(RecordingGap { since, until: None, cause: cause.clone() });
         drop(periods);
@@ -326,7 +326,7 @@ impl Writer {
         if let Some(mut recording) = self.recording.take() {
             recording.file.commit(recording.until).ok();
             let gap = RecordingGap { since: recording.until, until: None, cause: cause.clone() };
-            self.shared.periods.lock().open_gap.get_or_insert(gap);
+            self.recorder.periods.lock().open_gap.get_or_insert(gap);
         }
         self.cause = Some(cause);
         self.seen_until = self.last_tick.time;
