@@ -81,11 +81,8 @@ impl RecordingFile {
         let (connection, _) = open_database(path, "normal", SCHEMA_VERSION, SCHEMA)?;
         connection.set_prepared_statement_cache_capacity(32);
         let file = Self { connection, rows: HashMap::new(), written_until: since };
-        file.begin()?;
-        file.execute(
-            "INSERT INTO period (since, until, cause) VALUES (?, ?, ?)",
-            params![since.0, since.0, cause],
-        )?;
+        let sql = "INSERT INTO period (since, until, cause) VALUES (?, ?, ?)";
+        file.execute(sql, params![since.0, since.0, cause])?;
         Ok(file)
     }
 
@@ -106,7 +103,6 @@ impl RecordingFile {
         if self.connection.is_autocommit() && self.written_until.millis_until(until) < IDLE_COMMIT_MS {
             return Ok(());
         }
-        self.begin()?;
         self.execute("UPDATE period SET until = ?", params![until.0])?;
         self.written_until = until;
         self.connection.execute_batch("COMMIT")
@@ -214,11 +210,8 @@ impl RecordingFile {
         row.acquired = Some(at);
         row.is_observed &= is_observed;
         let ZnodeRow { id, is_observed, .. } = *row;
-        self.begin()?;
-        self.execute(
-            "UPDATE znode SET acquired = ?, observed = ? WHERE id = ?",
-            params![at.0, is_observed, id],
-        )
+        let sql = "UPDATE znode SET acquired = ?, observed = ? WHERE id = ?";
+        self.execute(sql, params![at.0, is_observed, id])
     }
 
     fn end(&self, id: i64, at: Timestamp) -> rusqlite::Result<()> {
@@ -226,18 +219,14 @@ impl RecordingFile {
     }
 
     pub(super) fn set_cause(&self, id: i64, cause: ContenderEnd) -> rusqlite::Result<()> {
-        self.begin()?;
         let cause = ENDS.iter().position(|end| *end == cause).map(|index| index as i64);
         self.execute("UPDATE znode SET cause = ? WHERE id = ?", params![cause, id])
     }
 
     pub(super) fn add_gap(&self, gap: &RecordingGap) -> rusqlite::Result<()> {
         let until = gap.until.unwrap_or(gap.since);
-        self.begin()?;
-        self.execute(
-            "INSERT INTO gap (since, until, cause) VALUES (?, ?, ?)",
-            params![gap.since.0, until.0, gap.cause],
-        )
+        let sql = "INSERT INTO gap (since, until, cause) VALUES (?, ?, ?)";
+        self.execute(sql, params![gap.since.0, until.0, gap.cause])
     }
 
     pub(super) fn add_declarations<'a>(
@@ -245,13 +234,11 @@ impl RecordingFile {
         since: Timestamp,
         recipes: impl Iterator<Item = &'a Declaration>,
     ) -> rusqlite::Result<()> {
-        self.begin()?;
         let recipes = to_json(&recipes.collect::<Vec<_>>());
         self.execute("INSERT INTO declaration (since, recipes) VALUES (?, ?)", params![since.0, recipes])
     }
 
     pub(super) fn add_client(&self, session: SessionId, address: &str) -> rusqlite::Result<()> {
-        self.begin()?;
         let sql = "INSERT OR REPLACE INTO client (session, address) VALUES (?, ?)";
         self.execute(sql, params![session.0, address])
     }
@@ -263,7 +250,6 @@ impl RecordingFile {
         at: Timestamp,
         sample: Option<&Queue>,
     ) -> rusqlite::Result<()> {
-        self.begin()?;
         let queue = self.value(queue.as_str().as_bytes())?;
         let sql = "INSERT INTO queue_sample (queue, at, sample) VALUES (?, ?, ?)";
         self.execute(sql, params![queue, at.0, sample.map(to_json)])
@@ -288,6 +274,7 @@ impl RecordingFile {
     }
 
     fn execute(&self, sql: &str, parameters: impl rusqlite::Params) -> rusqlite::Result<()> {
+        self.begin()?;
         self.connection.prepare_cached(sql)?.execute(parameters).map(drop)
     }
 }
