@@ -330,11 +330,8 @@ impl VisibleCluster {
 
     /// The incidents, the newest first.
     pub fn incidents(&self) -> Vec<IncidentRecord> {
-        let visible = |record: Arc<IncidentRecord>| {
-            let finding = self.visibility.redact_finding(record.finding.clone())?;
-            Some(IncidentRecord { finding, ..IncidentRecord::clone(&record) })
-        };
-        self.cluster.monitor.incidents().into_iter().filter_map(visible).collect()
+        let incidents = self.cluster.monitor.incidents();
+        incidents.iter().filter_map(|record| record.redacted(&self.visibility)).collect()
     }
 
     /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, it comes from the mirror, without its ACL.

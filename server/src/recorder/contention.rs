@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::time::{Duration, Instant};
 
-use rusqlite::{Connection, Transaction, params};
+use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use zooscope_model::{Revision, views};
 use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
@@ -61,8 +61,7 @@ pub struct ContentionQuery {
 impl BlockedTime {
     pub(super) fn sample(&mut self, revision: &Revision, now: Instant) {
         let Some(last) = self.sampled_at.replace(now) else { return };
-        let elapsed = now.duration_since(last).min(MAX_SAMPLE);
-        let elapsed = u64::try_from(elapsed.as_millis()).unwrap_or_default();
+        let elapsed = now.duration_since(last).min(MAX_SAMPLE).as_millis() as u64;
         for lock in views::contended_locks(revision) {
             for session in views::waiting_sessions(revision, lock) {
                 let mut key = (lock.clone(), session.map_or(OTHER_SESSIONS, |session| session.0));
@@ -238,9 +237,8 @@ pub(super) fn contention_map(
 
 fn place_path(connection: &Connection, place: i64) -> rusqlite::Result<Option<ZnodePath>> {
     let mut statement = connection.prepare_cached("SELECT path FROM place WHERE id = ?")?;
-    let paths = statement.query_map([place], |row| row.get::<_, String>(0))?;
-    let paths: Vec<String> = paths.collect::<Result<_, _>>()?;
-    Ok(paths.first().and_then(|path| ZnodePath::parse(path).ok()))
+    let path: Option<String> = statement.query_row([place], |row| row.get(0)).optional()?;
+    Ok(path.and_then(|path| ZnodePath::parse(&path).ok()))
 }
 
 #[cfg(test)]
@@ -342,10 +340,6 @@ mod tests {
         let next = Timestamp(START + MINUTE_MS);
         assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 1)], next)));
         let after: (i64, i64, i64) = database.read(count).unwrap();
-        assert_eq!(
-            after,
-            (105, 100, 219),
-            "100 locks, and at one of them five sessions and the sum of the others"
-        );
+        assert_eq!(after, (105, 100, 219), "100 locks; one has five sessions and a row for the others");
     }
 }

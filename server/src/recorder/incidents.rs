@@ -35,6 +35,10 @@ pub struct IncidentRecord {
 /// The code and the subject of a finding.
 type Key = (String, FindingSubject);
 
+fn key(finding: &Finding) -> Key {
+    (finding.code.clone(), finding.about.clone())
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Incidents {
     records: BTreeMap<u64, Arc<IncidentRecord>>,
@@ -58,6 +62,11 @@ struct OpenIncident {
 pub(super) type DueAlert = (Arc<IncidentRecord>, Option<Severity>);
 
 impl IncidentRecord {
+    /// `None` if the incident is hidden.
+    pub fn redacted(&self, visibility: &Visibility) -> Option<Self> {
+        Some(Self { finding: visibility.redact_finding(self.finding.clone())?, ..self.clone() })
+    }
+
     fn is_muted(&self, now: Timestamp) -> bool {
         self.muted_until.is_some_and(|until| until > now)
     }
@@ -72,7 +81,7 @@ impl Incidents {
                 let is_queue = matches!(record.finding.about, FindingSubject::Queue(_));
                 let later = ClockReading { instant: now.instant + queue_threshold, time: now.time };
                 let open = OpenIncident { id: record.id, gone_since: is_queue.then_some(later) };
-                incidents.open.insert((record.finding.code.clone(), record.finding.about.clone()), open);
+                incidents.open.insert(key(&record.finding), open);
             }
             incidents.records.insert(record.id, Arc::new(record));
         }
@@ -88,7 +97,7 @@ impl Incidents {
     ) {
         let mut present: HashSet<Key> = HashSet::new();
         for finding in findings.iter().take_while(|finding| finding.severity >= Severity::Warn) {
-            let key = (finding.code.clone(), finding.about.clone());
+            let key = key(finding);
             if present.contains(&key) {
                 continue;
             }
@@ -100,7 +109,7 @@ impl Incidents {
                 let seen = *self.candidates.entry(key.clone()).or_insert(now);
                 let is_old = now.instant.duration_since(seen.instant) >= MIN_DURATION;
                 if is_old && self.open.len() < MAX_OPEN {
-                    self.open(key.clone(), finding, sessions(finding), seen.time, now.time);
+                    self.open(finding, sessions(finding), seen.time, now.time);
                 }
             }
             present.insert(key);
@@ -127,14 +136,7 @@ impl Incidents {
         self.unsaved.insert(id);
     }
 
-    fn open(
-        &mut self,
-        key: Key,
-        finding: &Finding,
-        mut sessions: Vec<SessionId>,
-        since: Timestamp,
-        now: Timestamp,
-    ) {
+    fn open(&mut self, finding: &Finding, mut sessions: Vec<SessionId>, since: Timestamp, now: Timestamp) {
         let id = self.records.keys().next_back().map_or(1, |newest| newest + 1);
         sessions.truncate(MAX_SESSIONS);
         // A mute also covers the next incidents about the same problem.
@@ -152,7 +154,7 @@ impl Incidents {
             announced: None,
         };
         self.records.insert(id, Arc::new(record));
-        self.open.insert(key, OpenIncident { id, gone_since: None });
+        self.open.insert(key(finding), OpenIncident { id, gone_since: None });
         self.unsaved.insert(id);
         self.remove_old(now);
     }
@@ -162,9 +164,8 @@ impl Incidents {
             let since = if present.contains(key) { None } else { Some(*open.gone_since.get_or_insert(now)) };
             since.is_some_and(|since| now.instant.saturating_duration_since(since.instant) >= MIN_DURATION)
         };
-        let over: Vec<OpenIncident> = self.open.extract_if(is_over).map(|(_, open)| open).collect();
         self.closed.clear();
-        for OpenIncident { id, gone_since } in over {
+        for (_, OpenIncident { id, gone_since }) in self.open.extract_if(is_over) {
             if let Some(record) = self.records.get_mut(&id) {
                 Arc::make_mut(record).until = Some(gone_since.unwrap_or(now).time);
             }
@@ -176,18 +177,14 @@ impl Incidents {
     /// The newest incident always stays, so that no number is used twice.
     fn remove_old(&mut self, now: Timestamp) {
         let mut surplus = self.records.len().saturating_sub(MAX_KEPT);
-        let mut old = Vec::new();
-        for record in self.records.values() {
-            let Some(until) = record.until else { continue };
-            if surplus > 0 || until.0 < now.0 - KEEP_MS {
+        self.records.retain(|id, record| {
+            let is_old = record.until.is_some_and(|until| surplus > 0 || until.0 < now.0 - KEEP_MS);
+            if is_old {
                 surplus = surplus.saturating_sub(1);
-                old.push(record.id);
+                self.unsaved.insert(*id);
             }
-        }
-        for id in old {
-            self.records.remove(&id);
-            self.unsaved.insert(id);
-        }
+            !is_old
+        });
     }
 
     /// Returns the alerts that are due after an update, each only once.
@@ -251,13 +248,9 @@ pub(super) fn save(
     changes: &[(u64, Option<Arc<IncidentRecord>>)],
     visibility: &Visibility,
 ) -> rusqlite::Result<()> {
-    let redact = |record: &IncidentRecord| {
-        let finding = visibility.redact_finding(record.finding.clone())?;
-        Some(IncidentRecord { finding, ..record.clone() })
-    };
     for (id, record) in changes {
         let id = id.cast_signed();
-        match record.as_deref().and_then(redact) {
+        match record.as_ref().and_then(|record| record.redacted(visibility)) {
             None => transaction.execute("DELETE FROM incident WHERE id = ?", [id])?,
             Some(record) => {
                 let record = serde_json::to_string(&record)
@@ -273,12 +266,10 @@ pub(super) fn save(
 pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentRecord>> {
     let mut statement = connection.prepare("SELECT record FROM incident ORDER BY id")?;
     let records = statement.query_map([], |row| row.get::<_, String>(0))?;
-    let parse = |text: String| match serde_json::from_str(&text) {
-        Ok(record) => Some(record),
-        Err(error) => {
-            tracing::warn!(%error, "an incident cannot be read");
-            None
-        }
+    let parse = |text: String| {
+        serde_json::from_str(&text)
+            .inspect_err(|error| tracing::warn!(%error, "an incident cannot be read"))
+            .ok()
     };
     records.filter_map(|text| text.map(parse).transpose()).collect()
 }

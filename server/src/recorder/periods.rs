@@ -74,8 +74,7 @@ impl Periods {
     /// The times without a recording, the oldest first.
     pub(super) fn gaps(&self) -> Vec<RecordingGap> {
         const UNKNOWN: &str = "A file of the recording is missing or damaged.";
-        let between = self.files.windows(2).filter_map(|pair| {
-            let [before, after] = pair else { return None };
+        let between = self.files.array_windows().filter_map(|[before, after]| {
             let is_next = number(&after.path) <= number(&before.path) + 1;
             (before.until != after.since).then(|| RecordingGap {
                 since: before.until.min(after.since),
@@ -155,7 +154,7 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
 }
 
 /// Other errors may be temporary, for example while the disk is full.
-fn is_damage(error: &rusqlite::Error) -> bool {
+pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
         || *error == rusqlite::Error::QueryReturnedNoRows
 }

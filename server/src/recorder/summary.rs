@@ -1,15 +1,14 @@
 //! `history/CLUSTER/summary.db`: contention and incidents, which are small and therefore kept the longest.
 
-use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior};
+use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior};
 
-use crate::storage::private_file;
+use super::periods::is_damage;
+use crate::storage::{create_private_folder, private_file};
 use crate::telemetry::error_chain;
 
 /// How long contention and incidents are kept.
@@ -41,8 +40,7 @@ impl SummaryDatabase {
     pub(super) fn open(data_dir: &Path, cluster: &str) -> rusqlite::Result<Self> {
         let path = data_dir.join("history").join(cluster).join(FILE);
         let opened = open_file(&path).or_else(|error| {
-            let code = error.sqlite_error_code();
-            if !matches!(code, Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)) {
+            if !is_damage(&error) {
                 return Err(error);
             }
             tracing::error!(path = %path.display(), "the file is damaged; it was renamed, and a new one is used");
@@ -93,7 +91,7 @@ impl SummaryDatabase {
 fn open_file(path: &Path) -> rusqlite::Result<Connection> {
     // If this fails, SQLite cannot open the file and returns an error.
     if let Some(folder) = path.parent() {
-        DirBuilder::new().recursive(true).mode(0o700).create(folder).ok();
+        create_private_folder(folder).ok();
     }
     private_file().append(true).open(path).ok();
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
@@ -119,6 +117,10 @@ mod tests {
 
     use super::*;
 
+    fn insert_path(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
+        transaction.execute_batch("INSERT INTO place VALUES (1, '/a')")
+    }
+
     #[test]
     fn damaged_file_is_replaced() {
         let folder = tempfile::tempdir().unwrap();
@@ -128,9 +130,7 @@ mod tests {
         assert_eq!((mode(&folder.path().join("history")), mode(&file)), (0o700, 0o600));
         std::fs::write(&file, [7; 10_000]).unwrap();
         let database = SummaryDatabase::open(folder.path(), "test").unwrap();
-        assert!(
-            database.write(|transaction| transaction.execute_batch("INSERT INTO place VALUES (1, '/a')"))
-        );
+        assert!(database.write(insert_path));
         assert!(file.with_extension("db.damaged").exists());
         drop(database);
         let again = SummaryDatabase::open(folder.path(), "test").unwrap();
@@ -145,8 +145,6 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("history"), "a file").unwrap();
         let database = SummaryDatabase::open(folder.path(), "test").unwrap();
-        assert!(
-            database.write(|transaction| transaction.execute_batch("INSERT INTO place VALUES (1, '/a')"))
-        );
+        assert!(database.write(insert_path));
     }
 }

@@ -231,6 +231,7 @@ impl Writer {
             || recording.since.millis_until(self.seen_until) > MAX_FILE_MS;
         recording.write_causes(&self.mirror)?;
         if is_full {
+            // The file gets no further commit, so this second cannot wait.
             recording.write_causes(&self.mirror)?;
         }
         recording.file.commit(self.seen_until)?;
@@ -286,13 +287,8 @@ impl Writer {
         self.recording = Some(recording);
         let mut periods = self.recorder.periods.lock();
         periods.open_gap = None;
-        periods.files.push(RecordedFile {
-            path: path.to_owned(),
-            since,
-            until: since,
-            cause: self.cause.take(),
-            gaps: Vec::new(),
-        });
+        let (path, cause) = (path.to_owned(), self.cause.take());
+        periods.files.push(RecordedFile { path, since, until: since, cause, gaps: Vec::new() });
         Ok(())
     }
 
@@ -337,10 +333,8 @@ impl Recording {
     /// Writes queues that have changed since their last sample, at most so many. Each round begins with other queues.
     fn sample_queues(&mut self, at: Timestamp, round: u64, limit: usize) -> Result<(), Error> {
         let paths = views::queue_paths(&self.revision, "", QueueSort::Path);
-        let deleted = self.queues.keys().filter(|path| paths.binary_search(path).is_err());
-        for path in deleted.cloned().collect::<Vec<_>>() {
-            self.file.add_sample(&path, at, None)?;
-            self.queues.remove(&path);
+        for (deleted, _) in self.queues.extract_if(|path, _| paths.binary_search(path).is_err()) {
+            self.file.add_sample(&deleted, at, None)?;
         }
         let first = usize::try_from(round).unwrap_or_default() % paths.len().max(1);
         let mut written = 0;
