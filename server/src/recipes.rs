@@ -18,14 +18,8 @@ pub struct Recipes {
     path: PathBuf,
     /// The mirrors that recognise the recipes.
     mirrors: Vec<Mirror>,
-    state: Mutex<State>,
-}
-
-#[derive(Debug)]
-struct State {
-    saved: Vec<Declaration>,
-    /// The configured and the saved recipes.
-    active: Arc<Declarations>,
+    /// The configured recipes, followed by the saved ones.
+    active: Mutex<Arc<Declarations>>,
 }
 
 /// Why `recipes.toml` cannot be used.
@@ -36,18 +30,9 @@ pub enum Error {
     #[error(
         "`{path}` is not a valid list of recipes; correct it, or move it away to start with an empty one"
     )]
-    Toml {
-        path: PathBuf,
-        #[source]
-        source: Box<toml::de::Error>,
-    },
+    Toml { path: PathBuf, source: Box<toml::de::Error> },
     #[error("`{path}`: the recipe `{name}` is invalid; correct or delete it")]
-    Recipe {
-        path: PathBuf,
-        name: String,
-        #[source]
-        source: DeclaredError,
-    },
+    Recipe { path: PathBuf, name: String, source: DeclaredError },
 }
 
 /// Why a recipe cannot be saved, changed or deleted.
@@ -89,30 +74,28 @@ impl Recipes {
             let invalid = |source| Error::Recipe { path: path.clone(), name: recipe.name.clone(), source };
             Declared::new(recipe.clone()).and_then(|declared| all.with(declared)).map_err(invalid)
         })?;
-        let state = Mutex::new(State { saved, active: Arc::new(active) });
-        Ok(Self { configured, path, mirrors: Vec::new(), state })
+        Ok(Self { configured, path, mirrors: Vec::new(), active: Mutex::new(Arc::new(active)) })
     }
 
     pub fn add_mirror(&mut self, mirror: Mirror) {
-        mirror.declare(&self.state.lock().active);
+        mirror.declare(&self.active.lock());
         self.mirrors.push(mirror);
     }
 
     /// All recipes, in the order in which they are tried.
     pub fn active(&self) -> Vec<Declaration> {
-        self.state.lock().active.iter().cloned().collect()
+        self.active.lock().iter().cloned().collect()
     }
 
     pub fn saved_names(&self) -> Vec<String> {
-        self.state.lock().saved.iter().map(|recipe| recipe.name.clone()).collect()
+        self.saved(&self.active.lock()).into_iter().map(|recipe| recipe.name).collect()
     }
 
     /// Saves a recipe and publishes it to the mirrors. Blocks.
     pub fn add(&self, recipe: Declaration) -> Result<(), ChangeError> {
-        let mut state = self.state.lock();
-        let active = Declarations::clone(&state.active).with(Declared::new(recipe.clone())?)?;
-        let saved = state.saved.iter().cloned().chain([recipe]).collect();
-        self.apply(&mut state, saved, active)
+        let mut active = self.active.lock();
+        let changed = Declarations::clone(&active).with(Declared::new(recipe)?)?;
+        self.apply(&mut active, changed)
     }
 
     /// Replaces a saved recipe, which can change its name. Blocks.
@@ -129,28 +112,28 @@ impl Recipes {
         if self.configured.iter().any(|recipe| recipe.name == name) {
             return Err(ChangeError::Configured);
         }
-        let mut state = self.state.lock();
-        let mut saved = state.saved.clone();
+        let mut active = self.active.lock();
+        let mut saved = self.saved(&active);
         let index = saved.iter().position(|recipe| recipe.name == name).ok_or(ChangeError::Unknown)?;
         saved.splice(index..=index, replacement);
-        let active = saved.iter().try_fold(Declarations::clone(&self.configured), |all, recipe| {
+        let changed = saved.iter().try_fold(Declarations::clone(&self.configured), |all, recipe| {
             all.with(Declared::new(recipe.clone())?)
         })?;
-        self.apply(&mut state, saved, active)
+        self.apply(&mut active, changed)
     }
 
-    fn apply(
-        &self,
-        state: &mut State,
-        saved: Vec<Declaration>,
-        active: Declarations,
-    ) -> Result<(), ChangeError> {
-        let text = to_toml(saved.clone())
+    /// Saves the recipes that are not configured, and publishes all of them.
+    fn apply(&self, active: &mut Arc<Declarations>, changed: Declarations) -> Result<(), ChangeError> {
+        let text = to_toml(self.saved(&changed))
             .map_err(|error| FileError::new("write", &self.path, std::io::Error::other(error)))?;
         write_atomic(&self.path, format!("{}{text}", Self::HEADER).as_bytes())?;
-        *state = State { saved, active: Arc::new(active) };
-        self.mirrors.iter().for_each(|mirror| mirror.declare(&state.active));
+        *active = Arc::new(changed);
+        self.mirrors.iter().for_each(|mirror| mirror.declare(active));
         Ok(())
+    }
+
+    fn saved(&self, all: &Declarations) -> Vec<Declaration> {
+        all.iter().skip(self.configured.iter().count()).cloned().collect()
     }
 }
 
