@@ -27,7 +27,6 @@ use crate::quota::Quota;
 use crate::recipes::Recipes;
 use crate::recorder::{ContentionQuery, Direction, IncidentRecord, Monitor, Recorder};
 use crate::session_info::{self, Demand};
-use crate::stream::{Streams, ViewCache};
 use crate::{clock, zookeeper};
 
 /// The state that all requests share.
@@ -43,12 +42,10 @@ pub struct AppState {
     pub authenticator: Arc<Authenticator>,
     pub authorizer: Arc<Authorizer>,
     pub recipes: Recipes,
-    pub streams: Streams,
     /// The running exports of znodes.
     pub exports: Quota<()>,
     /// The running searches of each user, and as `""` all of them.
     pub searches: Quota<String>,
-    pub view_cache: ViewCache,
     pub metrics: Metrics,
     /// The server waits for these tasks when it stops.
     pub tasks: TaskTracker,

@@ -27,6 +27,7 @@ mod sessions;
 mod tree;
 
 use std::any::Any;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, State};
@@ -34,7 +35,7 @@ use axum::http::StatusCode;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use tower_http::catch_panic::CatchPanicLayer;
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
@@ -47,6 +48,7 @@ pub use problem::Problem;
 
 use self::openapi::Routes;
 use crate::app::App;
+use crate::stream::Streams;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_LOGIN_BYTES: usize = 4 * 1024;
@@ -136,6 +138,7 @@ async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
 pub fn router(app: App) -> Router {
     let api = protected_routes()
         .router
+        .layer(Extension(Arc::new(Streams::default())))
         // For the stream, this limits only the handshake.
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT))
         .fallback(unknown_route)

@@ -7,53 +7,51 @@ mod socket;
 mod subscriptions;
 mod update_interval;
 
+use std::sync::Arc;
+
 use axum::extract::Request;
 use axum::response::Response;
 use tokio::time::Instant;
+use tokio_tungstenite::tungstenite;
 use zooscope_protocol::AuthMode;
 
-pub use subscriptions::ViewCache;
-
-use self::socket::Upgrade;
+use self::subscriptions::ViewCache;
 use crate::app::App;
 use crate::auth::Principal;
 use crate::quota::{Permit, Quota};
-use crate::telemetry;
 
-/// Upgrades a request to a stream. Errors: why this is not possible.
-pub fn upgrade(app: App, principal: Principal, mut request: Request) -> Result<Response, String> {
-    let (upgrade, response) = Upgrade::accept(&mut request).map_err(|error| {
-        format!("this address is a WebSocket stream, but the request is not a handshake: {error}")
-    })?;
-    tokio::spawn(async move {
-        let codec = upgrade.codec;
-        match upgrade.open().await {
-            Ok(socket) => connection::serve(app, principal, socket, codec).await,
-            Err(error) => {
-                tracing::debug!(error = %telemetry::error_chain(&error), "a browser left before its stream was open");
-            }
-        }
-    });
+/// Upgrades a request to a stream. Fails if it is not a WebSocket handshake.
+pub fn upgrade(
+    app: App,
+    streams: Arc<Streams>,
+    principal: Principal,
+    mut request: Request,
+) -> Result<Response, tungstenite::Error> {
+    let (codec, response) = socket::handshake(&request)?;
+    let upgrade = hyper::upgrade::on(&mut request);
+    tokio::spawn(connection::serve(app, streams, principal, upgrade, codec));
     Ok(response)
 }
 
-/// Counts the open streams of each user.
+/// The state that all streams share.
 #[derive(Debug)]
 pub struct Streams {
+    /// The open streams of each user.
     open: Quota<String>,
+    views: ViewCache,
     /// The moment from which all connections count their update intervals.
-    pub epoch: Instant,
+    epoch: Instant,
 }
 
 impl Default for Streams {
     fn default() -> Self {
-        Self { open: Quota::default(), epoch: Instant::now() }
+        Self { open: Quota::default(), views: ViewCache::default(), epoch: Instant::now() }
     }
 }
 
 impl Streams {
     /// Returns `None` if the user has too many streams. Without authentication there is no limit.
-    pub fn acquire(&self, principal: &Principal, limit: usize) -> Option<Permit<String>> {
+    fn acquire(&self, principal: &Principal, limit: usize) -> Option<Permit<String>> {
         let subject = (principal.mode != AuthMode::None).then(|| principal.subject.clone());
         self.open.acquire(subject, limit)
     }
@@ -61,7 +59,6 @@ impl Streams {
 
 #[cfg(test)]
 mod tests {
-    use std::net::{IpAddr, Ipv4Addr};
 
     use zooscope_protocol::Role;
 
@@ -70,7 +67,7 @@ mod tests {
     #[test]
     fn only_signed_in_users_have_a_stream_limit() {
         let streams = Streams::default();
-        let mut ann = Principal::loopback(IpAddr::V4(Ipv4Addr::LOCALHOST), Role::Viewer);
+        let mut ann = Principal::loopback([127, 0, 0, 1].into(), Role::Viewer);
         let nobody = ann.clone();
         ann.mode = AuthMode::Static;
         let _first = streams.acquire(&ann, 1).unwrap();

@@ -1,8 +1,10 @@
 //! Clusters, their journals and the stream.
 
-use axum::Json;
+use std::sync::Arc;
+
 use axum::extract::{Request, State};
 use axum::response::Response;
+use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::RefusalCode;
@@ -12,7 +14,7 @@ use super::Problem;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
 use crate::app::{App, ClusterContext};
 use crate::auth::Principal;
-use crate::stream;
+use crate::stream::{self, Streams};
 
 /// All clusters, in the order of the configuration.
 pub(super) async fn list(State(app): State<App>, principal: Principal) -> Json<Vec<ClusterBody>> {
@@ -46,7 +48,12 @@ pub(super) async fn events(
 /// The stream, opened at one cluster's address. Its frames name the cluster that they are about, so one stream serves all.
 pub(super) async fn stream(
     ClusterContext { app, principal, .. }: ClusterContext,
+    Extension(streams): Extension<Arc<Streams>>,
     request: Request,
 ) -> Result<Response, Problem> {
-    stream::upgrade(app, principal, request).map_err(|why| Problem::new(RefusalCode::BadRequest, why))
+    stream::upgrade(app, streams, principal, request).map_err(|error| {
+        let detail =
+            format!("this address is a WebSocket stream, but the request is not a handshake: {error}");
+        Problem::new(RefusalCode::BadRequest, detail)
+    })
 }

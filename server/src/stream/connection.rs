@@ -7,14 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
+use hyper::upgrade::OnUpgrade;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_tungstenite::tungstenite;
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
-use zooscope_protocol::{Content, Refusal, RefusalCode, RevisionId, ServerFrame, View};
+use zooscope_protocol::{Content, Refusal, RevisionId, ServerFrame, SubscriptionId, View};
 
-use super::socket::Socket;
-use super::subscriptions::{PastView, SharedView, Subscriptions, Update, ViewSource};
+use super::Streams;
+use super::socket::{self, Socket};
+use super::subscriptions::{PastView, SharedView, Subscriptions, Update, ViewCache, ViewSource};
 use super::update_interval::UpdateInterval;
 use crate::app::{App, MirroredCluster};
 use crate::auth::Principal;
@@ -29,6 +31,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The views as one user may see them.
 struct UserViews<'a> {
     app: &'a App,
+    cache: &'a ViewCache,
     principal: &'a Principal,
     /// How old a cached view may be.
     max_age: Duration,
@@ -44,7 +47,7 @@ impl ViewSource for UserViews<'_> {
             return Some((RevisionId(journal.newest), SharedView::new(Content::Journal(journal), None)));
         }
         let revision = visible.revision();
-        let (id, shared) = self.app.view_cache.get(cluster, view, &revision, self.max_age);
+        let (id, shared) = self.cache.get(cluster, view, &revision, self.max_age);
         if id < revision.id() {
             self.stale.set(true);
         }
@@ -70,16 +73,25 @@ struct Connection<'a> {
 }
 
 /// Serves one browser until it disconnects.
-pub(super) async fn serve(app: App, principal: Principal, socket: Socket, codec: Codec) {
+pub(super) async fn serve(
+    app: App,
+    streams: Arc<Streams>,
+    principal: Principal,
+    upgrade: OnUpgrade,
+    codec: Codec,
+) {
+    let Ok(socket) = socket::open(upgrade).await else {
+        return tracing::debug!("a browser left before its stream was open");
+    };
     let mut connection = Connection { app: &app, principal: &principal, socket, codec };
-    let Some(_permit) = app.streams.acquire(&principal, app.config.limits.streams_per_person) else {
+    let Some(_permit) = streams.acquire(&principal, app.config.limits.streams_per_person) else {
         return connection.say_bye("you have too many pages of this console open; close one").await;
     };
     if app.metrics.stream_clients.inc() >= i64::try_from(app.config.limits.connections).unwrap_or(i64::MAX) {
         app.metrics.stream_clients.dec();
         return connection.say_bye("too many browsers are connected; close one").await;
     }
-    let Err(disconnect) = connection.run().await;
+    let Err(disconnect) = connection.run(&streams).await;
     match disconnect {
         Disconnect::Gone => {}
         Disconnect::Stalled => {
@@ -87,15 +99,15 @@ pub(super) async fn serve(app: App, principal: Principal, socket: Socket, codec:
         }
         Disconnect::Bye(reason) => {
             connection.say_bye(reason).await;
-            timeout(HEARTBEAT_INTERVAL, connection.socket.close()).await.ok();
+            timeout(HEARTBEAT_INTERVAL, connection.socket.close(None)).await.ok();
         }
     }
     app.metrics.stream_clients.dec();
 }
 
 impl Connection<'_> {
-    async fn run(&mut self) -> Result<Infallible, Disconnect> {
-        let (app, principal) = (self.app, self.principal);
+    async fn run(&mut self, streams: &Streams) -> Result<Infallible, Disconnect> {
+        let (app, principal, cache) = (self.app, self.principal, &streams.views);
         let hello = ServerFrame::Hello {
             version: VERSION.to_owned(),
             at: clock::now(),
@@ -103,19 +115,19 @@ impl Connection<'_> {
             read_only: app.config.read_only,
         };
         self.send(&hello).await?;
-        let mut views = UserViews { app, principal, max_age: Duration::ZERO, stale: Cell::new(false) };
+        let mut views = UserViews { app, cache, principal, max_age: Duration::ZERO, stale: Cell::new(false) };
         let mut subscriptions = Subscriptions::new(app.config.limits.subscriptions);
         let mut changes: Vec<_> = app.clusters.iter().map(MirroredCluster::changes).collect();
         let mut heartbeats = clock::ticks(HEARTBEAT_INTERVAL);
         let mut last_received = Instant::now();
-        let mut update_interval = UpdateInterval::new(app.streams.epoch);
+        let mut update_interval = UpdateInterval::new(streams.epoch);
         let mut has_changes = false;
         let mut sent_revisions = revision_sum(app);
         let mut policy_version = app.authorizer.change_count();
         loop {
             tokio::select! {
                 () = app.stop.cancelled() => return Err(Disconnect::Bye("the console is being stopped")),
-                message = self.socket.receive() => {
+                message = self.socket.next() => {
                     last_received = Instant::now();
                     let message = match message {
                         Some(Ok(tungstenite::Message::Text(text))) => Message::Text(text.as_str().to_owned()),
@@ -126,15 +138,14 @@ impl Connection<'_> {
                     };
                     // A new subscription gets the newest content immediately.
                     views.max_age = Duration::ZERO;
-                    let result = handle(&message, self.codec, &mut subscriptions, &views);
-                    match result {
-                        Ok(updates) => {
-                            request_session_info(app, &subscriptions);
-                            self.send_updates(&updates).await?;
-                            self.send_past_views(&mut subscriptions).await?;
-                        }
-                        Err(refused) => self.send(&refused).await?,
+                    if let Err((id, refusal)) = subscriptions.receive(&message, self.codec, &views) {
+                        self.refuse(id, refusal).await?;
+                        continue;
                     }
+                    let updates = subscriptions.updates(&views);
+                    request_session_info(app, &subscriptions);
+                    self.send_updates(&updates).await?;
+                    self.send_past_views(&mut subscriptions).await?;
                 }
                 () = changed(&mut changes, subscriptions.shows_journal()), if !has_changes => {
                     has_changes = true;
@@ -181,6 +192,10 @@ impl Connection<'_> {
         self.send(&ServerFrame::Bye { reason: reason.to_owned() }).await.ok();
     }
 
+    async fn refuse(&mut self, id: Option<SubscriptionId>, refusal: Refusal) -> Result<(), Disconnect> {
+        self.send(&ServerFrame::Refused { id, code: refusal.code, detail: refusal.detail }).await
+    }
+
     async fn send_updates(&mut self, updates: &[Update]) -> Result<(), Disconnect> {
         for update in updates {
             self.send_encoded(update.encode(self.codec)).await?;
@@ -196,9 +211,7 @@ impl Connection<'_> {
                     let (revision, view) = (revision.id(), SharedView::new(revision.view(&view), None));
                     self.send_updates(&[Update::Snapshot { id, revision, view }]).await?;
                 }
-                Err(Refusal { code, detail }) => {
-                    self.send(&ServerFrame::Refused { id: Some(id), code, detail }).await?;
-                }
+                Err(refusal) => self.refuse(Some(id), refusal).await?,
             }
         }
         Ok(())
@@ -213,7 +226,7 @@ impl Connection<'_> {
             tracing::error!(error = %telemetry::error_chain(&error), "cannot encode a frame");
             Disconnect::Bye("the console cannot encode a frame; see its log")
         })?;
-        match timeout(SEND_TIMEOUT, self.socket.send(message)).await {
+        match timeout(SEND_TIMEOUT, socket::send(&mut self.socket, message)).await {
             Ok(Ok(())) => {
                 self.app.metrics.stream_frames.inc();
                 Ok(())
@@ -226,21 +239,6 @@ impl Connection<'_> {
             Err(_) => Err(Disconnect::Stalled),
         }
     }
-}
-
-/// Returns the updates for new subscriptions. Errors: the answer that refuses the message.
-fn handle(
-    message: &Message,
-    codec: Codec,
-    subscriptions: &mut Subscriptions,
-    views: &UserViews<'_>,
-) -> Result<Vec<Update>, Box<ServerFrame>> {
-    let frame = codec.decode_client(message).map_err(|error| {
-        let detail = telemetry::error_chain(&error);
-        Box::new(ServerFrame::Refused { id: None, code: RefusalCode::BadFrame, detail })
-    })?;
-    subscriptions.handle(frame, views)?;
-    Ok(subscriptions.updates(views))
 }
 
 /// Grows with every revision of every cluster.
@@ -269,9 +267,6 @@ fn heartbeat(app: &App) -> ServerFrame {
     };
     // Each count only grows, so the sum changes whenever one of them does.
     let notice = app.authorizer.freeze.change_count().wrapping_add(app.actions.approval_change_count());
-    ServerFrame::Heartbeat {
-        at: clock::now(),
-        clusters: app.clusters.iter().map(heartbeat).collect(),
-        notice,
-    }
+    let clusters = app.clusters.iter().map(heartbeat).collect();
+    ServerFrame::Heartbeat { at: clock::now(), clusters, notice }
 }

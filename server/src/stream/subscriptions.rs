@@ -8,12 +8,13 @@ use serde::Serialize;
 use tokio::time::{Duration, Instant};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::{
-    ChildRange, ClientFrame, Content, Delta, Refusal, RefusalCode, RevisionId, ServerFrame, SubscriptionId,
-    Timestamp, View,
+    ChildRange, ClientFrame, Content, Delta, Refusal, RefusalCode, RevisionId, SubscriptionId, Timestamp,
+    View,
 };
 
 use crate::auth::Visibility;
 use crate::auth::visibility::VisibleRevision;
+use crate::telemetry::error_chain;
 
 pub(super) trait ViewSource {
     /// Returns the newest content of a view, or `None` if there is no such cluster.
@@ -47,7 +48,7 @@ struct Subscription {
     cluster: String,
     view: View,
     at: Option<Timestamp>,
-    /// Whether a view of the past must be sent.
+    /// Whether the view must be sent. Applies only to views of the past.
     is_due: bool,
     /// The last content that was sent. `None` for a view of the past.
     sent: Option<(RevisionId, Arc<SharedView>)>,
@@ -58,25 +59,27 @@ impl Subscriptions {
         Self { limit, subscriptions: BTreeMap::new() }
     }
 
-    /// Errors: the answer that refuses the frame.
-    pub(super) fn handle(
+    /// Applies a message of the browser. A refusal names its subscription if the message could be decoded.
+    pub(super) fn receive(
         &mut self,
-        frame: ClientFrame,
+        message: &Message,
+        codec: Codec,
         source: &impl ViewSource,
-    ) -> Result<(), Box<ServerFrame>> {
-        match frame {
+    ) -> Result<(), (Option<SubscriptionId>, Refusal)> {
+        let frame = codec.decode_client(message);
+        match frame.map_err(|error| (None, Refusal::new(RefusalCode::BadFrame, error_chain(&error))))? {
             ClientFrame::Subscribe { id, cluster, view, at } => {
-                validate(&view, at).map_err(|refusal| refused(id, refusal))?;
+                validate(&view, at).map_err(|refusal| (Some(id), refusal))?;
                 if source.view(&cluster, &View::Status).is_none() {
                     let detail = format!("there is no cluster called `{cluster}`");
-                    return Err(refused(id, Refusal::new(RefusalCode::UnknownCluster, detail)));
+                    return Err((Some(id), Refusal::new(RefusalCode::UnknownCluster, detail)));
                 }
                 if self.subscriptions.len() >= self.limit && !self.subscriptions.contains_key(&id) {
                     let detail =
                         format!("a connection has at most {} subscriptions; end one first", self.limit);
-                    return Err(refused(id, Refusal::new(RefusalCode::TooMany, detail)));
+                    return Err((Some(id), Refusal::new(RefusalCode::TooMany, detail)));
                 }
-                let subscription = Subscription { cluster, view, at, is_due: at.is_some(), sent: None };
+                let subscription = Subscription { cluster, view, at, is_due: true, sent: None };
                 self.subscriptions.insert(id, subscription);
             }
             ClientFrame::Unsubscribe { id } => {
@@ -106,9 +109,7 @@ impl Subscriptions {
 
     /// Sends all views of the past again, because the user may see more or less of them.
     pub(super) fn repeat_past_views(&mut self) {
-        self.subscriptions
-            .values_mut()
-            .for_each(|subscription| subscription.is_due = subscription.at.is_some());
+        self.subscriptions.values_mut().for_each(|subscription| subscription.is_due = true);
     }
 
     pub(super) fn shows_journal(&self) -> bool {
@@ -155,7 +156,7 @@ impl Update {
 
 /// The newest content of the views that are shown. Users with the same visibility share them.
 #[derive(Debug, Default)]
-pub struct ViewCache {
+pub(super) struct ViewCache {
     views: Mutex<HashMap<ViewKey, CachedView>>,
 }
 
@@ -270,8 +271,8 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
     let (limit, query) = match view {
         View::Locks { limit, query, .. }
         | View::Queues { limit, query, .. }
-        | View::Children(ChildRange { limit, query, .. }) => (*limit, query.as_str()),
-        View::Sessions { limit, query } => (*limit, query.as_str()),
+        | View::Children(ChildRange { limit, query, .. })
+        | View::Sessions { limit, query } => (*limit, query.as_str()),
         View::Findings { limit, code } => (*limit, code.as_deref().unwrap_or_default()),
         View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
         View::Status
@@ -289,10 +290,6 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
         return Err(Refusal::new(RefusalCode::BadFrame, "`query` is at most 1000 bytes long"));
     }
     Ok(())
-}
-
-fn refused(id: SubscriptionId, refusal: Refusal) -> Box<ServerFrame> {
-    Box::new(ServerFrame::Refused { id: Some(id), code: refusal.code, detail: refusal.detail })
 }
 
 #[cfg(test)]
@@ -329,12 +326,21 @@ mod tests {
         }
     }
 
+    fn send(
+        subscriptions: &mut Subscriptions,
+        frame: &ClientFrame,
+        source: &CountingSource,
+    ) -> Result<(), RefusalCode> {
+        let message = Codec::Json.encode(frame).unwrap();
+        subscriptions.receive(&message, Codec::Json, source).map_err(|(_, refusal)| refusal.code)
+    }
+
     #[test]
     fn slow_browser_gets_one_larger_delta() {
         let source = CountingSource::new();
         let (mut subscriptions, mut replica) = (Subscriptions::new(4), Replica::default());
         let (id, subscribe) = replica.subscribe("demo", View::Overview);
-        subscriptions.handle(subscribe, &source).unwrap();
+        send(&mut subscriptions, &subscribe, &source).unwrap();
         deliver(subscriptions.updates(&source), &mut replica);
         for total in 1..=100 {
             source.advance(total);
@@ -354,7 +360,7 @@ mod tests {
         let mut browsers: Vec<_> = (0..3).map(|_| (Subscriptions::new(4), Replica::default())).collect();
         for (subscriptions, replica) in &mut browsers {
             let (_, subscribe) = replica.subscribe("demo", View::Overview);
-            subscriptions.handle(subscribe, &source).unwrap();
+            send(subscriptions, &subscribe, &source).unwrap();
             deliver(subscriptions.updates(&source), replica);
         }
         source.advance(1);
@@ -393,7 +399,7 @@ mod tests {
         let (mut subscriptions, mut replica) = (Subscriptions::new(4), Replica::default());
         let at = Timestamp(7_000);
         let (id, subscribe) = replica.subscribe_at("demo", View::Waits, Some(at));
-        subscriptions.handle(subscribe, &source).unwrap();
+        send(&mut subscriptions, &subscribe, &source).unwrap();
         assert!(subscriptions.updates(&source).is_empty());
         let expected = PastView { id, cluster: "demo".to_owned(), view: View::Waits, at };
         assert_eq!(subscriptions.take_past_views(), [expected]);
@@ -401,7 +407,7 @@ mod tests {
         subscriptions.repeat_past_views();
         assert_eq!(subscriptions.take_past_views().len(), 1);
         let (_, journal) = replica.subscribe_at("demo", View::Journal { path: None, limit: 1 }, Some(at));
-        assert!(subscriptions.handle(journal, &source).is_err());
+        assert!(send(&mut subscriptions, &journal, &source).is_err());
     }
 
     /// Applies the updates to the replica. All codecs decode to the same frame.
@@ -420,13 +426,7 @@ mod tests {
         let mut ask = |id: u32, cluster: &str, view: View| {
             let (id, cluster) = (SubscriptionId(id), cluster.to_owned());
             let frame = ClientFrame::Subscribe { id, cluster, view, at: None };
-            match subscriptions.handle(frame, &source) {
-                Ok(()) => None,
-                Err(frame) => match *frame {
-                    ServerFrame::Refused { code, .. } => Some(code),
-                    other => panic!("{other:?}"),
-                },
-            }
+            send(&mut subscriptions, &frame, &source).err()
         };
         assert_eq!(ask(1, "nowhere", View::Overview), Some(RefusalCode::UnknownCluster));
         assert_eq!(ask(1, "demo", View::Journal { path: None, limit: 0 }), Some(RefusalCode::BadFrame));
