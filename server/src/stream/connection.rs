@@ -206,7 +206,9 @@ impl Connection<'_> {
     async fn send_past_views(&mut self, subscriptions: &mut Subscriptions) -> Result<(), Disconnect> {
         for PastView { id, cluster, view, at } in subscriptions.take_past_views() {
             let Some(cluster) = self.app.cluster(&cluster) else { continue };
-            match self.app.visible(cluster, self.principal).revision_at(Some(at)).await {
+            let (app, principal) = (self.app, self.principal);
+            // Boxed, because this large future would otherwise take memory in every connection.
+            match Box::pin(async { app.visible(cluster, principal).revision_at(Some(at)).await }).await {
                 Ok(revision) => {
                     let (revision, view) = (revision.id(), SharedView::new(revision.view(&view), None));
                     self.send_updates(&[Update::Snapshot { id, revision, view }]).await?;
