@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use prometheus_client::metrics::counter::Counter;
 use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
 use ring::hmac;
@@ -20,6 +19,7 @@ use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::{Finding, FindingSubject, PathPattern, Role, Severity, Timestamp, ZnodePath};
 
 use crate::auth::Authorizer;
+use crate::metrics::Metrics;
 use crate::secret::{Secret, sha256};
 use crate::storage::write_atomic_unsynced;
 use crate::telemetry::error_chain;
@@ -77,14 +77,7 @@ pub struct Alerts {
     receivers: Vec<(Receiver, mpsc::Sender<String>)>,
     public_url: String,
     authorizer: Arc<Authorizer>,
-    counts: AlertCounts,
-}
-
-#[derive(Debug, Clone, Default)]
-pub struct AlertCounts {
-    pub delivered: Counter,
-    /// Failed attempts, and alerts that were dropped.
-    pub failed: Counter,
+    metrics: Metrics,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -117,7 +110,7 @@ impl Alerts {
         data_dir: &Path,
         public_url: String,
         authorizer: Arc<Authorizer>,
-        counts: AlertCounts,
+        metrics: Metrics,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Result<Self, String> {
@@ -125,15 +118,15 @@ impl Alerts {
             let (sender, queue) = mpsc::channel(QUEUE_LENGTH);
             let client = http_client::new()?;
             let mut outbox = Outbox::open(data_dir, receiver, queue);
-            let (own, counts, stop) = (receiver.clone(), counts.clone(), stop.clone());
+            let (own, metrics, stop) = (receiver.clone(), metrics.clone(), stop.clone());
             tasks.spawn(async move {
-                stop.run_until_cancelled(deliver(&own, &client, &mut outbox, &counts)).await;
+                stop.run_until_cancelled(deliver(&own, &client, &mut outbox, &metrics)).await;
                 outbox.save().await;
             });
             Ok((receiver.clone(), sender))
         };
         let receivers = receivers.iter().map(start).collect::<Result<_, String>>()?;
-        Ok(Self { receivers, public_url, authorizer, counts })
+        Ok(Self { receivers, public_url, authorizer, metrics })
     }
 
     pub fn has_receivers(&self) -> bool {
@@ -148,7 +141,7 @@ impl Alerts {
             let Some(finding) = visibility.redact_finding(alert.finding.clone()) else { continue };
             let body = receiver.format.body(&Alert { finding: &finding, ..*alert }, &self.public_url);
             if queue.try_send(body).is_err() {
-                self.counts.failed.inc();
+                self.metrics.alerts_failed.inc();
                 let (host, incident) = (&receiver.host, alert.incident);
                 tracing::error!(host, incident, "an alert was dropped, because too many are waiting");
             }
@@ -180,12 +173,12 @@ pub async fn send_test<'a>(
 }
 
 /// Sends the alerts in their order. Retries while the receiver is down.
-async fn deliver(receiver: &Receiver, client: &reqwest::Client, outbox: &mut Outbox, counts: &AlertCounts) {
+async fn deliver(receiver: &Receiver, client: &reqwest::Client, outbox: &mut Outbox, metrics: &Metrics) {
     let host = &receiver.host;
     let mut delay = MIN_RETRY_DELAY;
     while let Some(body) = outbox.oldest().await {
         let result = outbox.save_during(receiver.post(client, &body)).await;
-        let count = if result.is_ok() { &counts.delivered } else { &counts.failed };
+        let count = if result.is_ok() { &metrics.alerts_delivered } else { &metrics.alerts_failed };
         count.inc();
         match result {
             Ok(()) => {}

@@ -15,6 +15,7 @@ mod history;
 mod incidents;
 mod locks;
 mod login;
+mod metrics;
 mod middleware;
 mod one_time_key;
 mod openapi;
@@ -154,7 +155,7 @@ pub fn router(app: App) -> Router {
         .layer(RequestBodyLimitLayer::new(MAX_LOGIN_BYTES))
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT));
     let machines =
-        Router::new().route("/metrics", get(health::metrics)).layer(from_fn(middleware::require_principal));
+        Router::new().route("/metrics", get(metrics::metrics)).layer(from_fn(middleware::require_principal));
     let base_path = app.config.listen.base_path.clone();
     let router = Router::new()
         .nest("/api/v1", api)
@@ -180,7 +181,7 @@ pub fn ops_router(app: App) -> Router {
     Router::new()
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(health::readyz))
-        .route("/metrics", get(health::viewer_metrics))
+        .route("/metrics", get(metrics::viewer_metrics))
         .with_state(app)
 }
 

@@ -180,13 +180,12 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<App, Error> {
         Arc::new(Authenticator::new(config.auth.clone(), cookies, trusted, &config.data_dir)?);
     let mut recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
-    let (public_url, alert_counts) = (config.public_url(address), metrics.alerts.clone());
     let alerts = Alerts::start(
         &config.alerts,
         &config.data_dir,
-        public_url,
+        config.public_url(address),
         authorizer.clone(),
-        alert_counts,
+        metrics.clone(),
         &tasks,
         &stop,
     );
@@ -197,8 +196,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<App, Error> {
         recipes.add_mirror(mirror.clone());
         let demand = Demand::default();
         let recorder = Recorder::start(&config, &mirror, &demand, &tasks, &stop);
-        let (poller, session_reports) =
-            SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics.session_queries);
+        let (poller, session_reports) = SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics);
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
         tasks.spawn(mirror::follow(cluster.clone(), writer, session_reports, stop.clone()));
         let monitor = Monitor::open(&config, &cluster.name, mirror.clone(), demand.clone(), alerts.clone())?;

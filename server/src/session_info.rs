@@ -19,7 +19,6 @@ use std::time::{Duration, Instant};
 
 use futures::future::OptionFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
-use prometheus_client::metrics::counter::Counter;
 use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 use zooscope_model::{LockWatches, SessionReport};
@@ -29,6 +28,7 @@ pub use demand::Demand;
 
 use crate::clock::ClockReading;
 use crate::config::Cluster;
+use crate::metrics::Metrics;
 use crate::mirror::Mirror;
 use demand::RequestedInfo;
 use merge::{OwnSession, SessionMerger};
@@ -47,12 +47,6 @@ const PARTIAL_RESULTS_AFTER: Duration = Duration::from_secs(1);
 /// When a report is discarded: by then, its addresses may belong to other clients.
 const MAX_AGE: Duration = Duration::from_secs(60);
 const OWN_SESSION_TIMEOUT: Duration = Duration::from_millis(500);
-
-#[derive(Debug, Clone, Default)]
-pub struct QueryCounts {
-    pub requests: Counter,
-    pub failures: Counter,
-}
 
 /// Queries the servers of one cluster. The mirror's follower publishes the reports.
 #[derive(Debug)]
@@ -93,7 +87,7 @@ impl SessionPoller {
         cluster: &Cluster,
         mirror: Mirror,
         demand: Demand,
-        counts: &QueryCounts,
+        metrics: &Metrics,
     ) -> (Self, watch::Receiver<Arc<SessionReport>>) {
         let (reports, receiver) = watch::channel(Arc::default());
         let connect = &cluster.mirror_access.connect;
@@ -102,7 +96,7 @@ impl SessionPoller {
             mirror,
             demand,
             reports,
-            servers: connect.servers().map(|server| PolledServer::new(server, cluster, counts)).collect(),
+            servers: connect.servers().map(|server| PolledServer::new(server, cluster, metrics)).collect(),
             answers: connect.servers().map(ServerAnswer::pending).collect(),
             merger: SessionMerger::default(),
             clients: BTreeMap::new(),

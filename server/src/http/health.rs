@@ -1,19 +1,13 @@
-//! Probes, metrics and the signed-in user.
-
-use std::net::SocketAddr;
+//! Probes and the signed-in user.
 
 use axum::Json;
-use axum::extract::{ConnectInfo, State};
-use axum::http::{HeaderMap, StatusCode, header};
-use axum::response::{IntoResponse, Response};
-use zooscope_protocol::Role;
+use axum::extract::State;
+use axum::http::StatusCode;
 use zooscope_protocol::api::UserBody;
 
-use super::Problem;
-use super::extractors::accepts;
+use crate::VERSION;
 use crate::app::App;
 use crate::auth::Principal;
-use crate::{VERSION, metrics};
 
 pub(super) async fn healthz() -> &'static str {
     "ok\n"
@@ -24,41 +18,13 @@ pub(super) async fn readyz(State(app): State<App>) -> (StatusCode, String) {
     if app.draining.is_cancelled() {
         return (StatusCode::SERVICE_UNAVAILABLE, "stopping\n".to_owned());
     }
-    (
-        StatusCode::OK,
-        readiness(app.clusters.iter().map(|cluster| (&*cluster.config.name, cluster.stats().is_connected))),
-    )
+    let clusters = app.clusters.iter().map(|cluster| (&*cluster.config.name, cluster.stats().is_connected));
+    (StatusCode::OK, readiness(clusters))
 }
 
 fn readiness<'a>(clusters: impl Iterator<Item = (&'a str, bool)>) -> String {
     let disconnected = clusters.filter(|(_, is_connected)| !is_connected);
     disconnected.fold("ready\n".to_owned(), |body, (name, _)| format!("{body}not connected: {name}\n"))
-}
-
-/// The metrics on `ops_listen`, where nobody signs in.
-pub(super) async fn viewer_metrics(
-    app: State<App>,
-    ConnectInfo(peer): ConnectInfo<SocketAddr>,
-    headers: HeaderMap,
-) -> Response {
-    metrics(app, Principal::loopback(peer.ip(), Role::Viewer), headers).await
-}
-
-pub(super) async fn metrics(State(app): State<App>, principal: Principal, headers: HeaderMap) -> Response {
-    match metrics::render(&app, &principal) {
-        Ok(text) if accepts(&headers, "application/openmetrics-text") => {
-            let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-            ([(header::CONTENT_TYPE, content_type)], text).into_response()
-        }
-        Ok(text) => {
-            let content_type = "text/plain; version=0.0.4; charset=utf-8";
-            ([(header::CONTENT_TYPE, content_type)], metrics::to_prometheus_format(&text)).into_response()
-        }
-        Err(error) => {
-            tracing::error!(%error, "cannot render the metrics");
-            Problem::internal().into_response()
-        }
-    }
 }
 
 pub(super) async fn current_session(State(app): State<App>, principal: Principal) -> Json<UserBody> {

@@ -5,6 +5,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::{Plan, Refusal, RefusalCode, api};
 
+use crate::telemetry::error_chain;
 use crate::zookeeper;
 
 /// An error response. Its detail says what the user can do.
@@ -22,6 +23,12 @@ impl Problem {
     /// A failure of the server. Log the reason before.
     pub fn internal() -> Self {
         Self::new(RefusalCode::Internal, "internal error; see the server's log")
+    }
+
+    /// Logs a failure of the server. The response doesn't reveal its cause.
+    pub fn log(message: &str, error: &dyn std::error::Error) -> Self {
+        tracing::error!(error = %error_chain(error), "{message}");
+        Self::internal()
     }
 
     pub fn code(&self) -> RefusalCode {
@@ -50,7 +57,7 @@ impl From<zookeeper::Error> for Problem {
                 "the console has no permission to read this znode; see its ACL",
             ),
             error => {
-                tracing::warn!(error = %crate::telemetry::error_chain(&error), "cannot read from ZooKeeper");
+                tracing::warn!(error = %error_chain(&error), "cannot read from ZooKeeper");
                 Self::new(
                     RefusalCode::Unreachable,
                     "ZooKeeper does not answer; see the status of the cluster",

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use zooscope_protocol::{SessionSource, SourceKind};
 
-use super::QueryCounts;
 use super::admin_server::AdminServer;
 use super::four_letter;
 use super::responses::{ClientConnection, QueryError, SessionDump, WatchFilter, Watchers};
 use crate::config::Cluster;
+use crate::metrics::Metrics;
 use crate::zookeeper::Server;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ pub(super) struct PolledServer {
     pub(super) server: Server,
     admin: Option<Admin>,
     uses_four_letter_words: bool,
-    counts: QueryCounts,
+    metrics: Metrics,
 }
 
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl ServerAnswer {
 }
 
 impl PolledServer {
-    pub(super) fn new(server: &Server, cluster: &Cluster, counts: &QueryCounts) -> Self {
+    pub(super) fn new(server: &Server, cluster: &Cluster, metrics: &Metrics) -> Self {
         let on_same_host =
             cluster.mirror_access.connect.servers().filter(|other| other.host == server.host).count();
         let admin = cluster.admin.as_ref().map(|admin| Admin {
@@ -72,7 +72,7 @@ impl PolledServer {
             status: AdminStatus::Unknown,
         });
         let uses_four_letter_words = cluster.four_letter_words && !server.tls;
-        Self { server: server.clone(), admin, uses_four_letter_words, counts: counts.clone() }
+        Self { server: server.clone(), admin, uses_four_letter_words, metrics: metrics.clone() }
     }
 
     /// Queries connections and sessions.
@@ -157,10 +157,10 @@ impl PolledServer {
     }
 
     async fn query<T>(&self, query: impl Future<Output = Result<T, QueryError>>) -> Result<T, QueryError> {
-        self.counts.requests.inc();
+        self.metrics.session_queries.inc();
         let answer = timeout(QUERY_TIMEOUT, query).await.unwrap_or(Err(QueryError::Timeout));
         if answer.is_err() {
-            self.counts.failures.inc();
+            self.metrics.session_query_failures.inc();
         }
         answer
     }
