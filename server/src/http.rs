@@ -6,7 +6,6 @@ mod assets;
 mod audit;
 mod bulk;
 mod clusters;
-mod contention;
 mod download;
 mod export;
 mod extractors;
@@ -69,7 +68,7 @@ fn protected_routes() -> Routes {
         .get("/clusters/{cluster}/sources", sessions::sources, "List the sources of session details")
         .get("/clusters/{cluster}/waits", sessions::waits, "Get the wait graph")
         .get("/clusters/{cluster}/findings", sessions::findings, "List findings")
-        .get("/clusters/{cluster}/history/contention", contention::contention, "Get the contention map")
+        .get("/clusters/{cluster}/history/contention", history::contention, "Get the contention map")
         .get("/clusters/{cluster}/incidents", incidents::list, "List incidents")
         .get("/clusters/{cluster}/incidents/{id}", incidents::get, "Get an incident")
         .returns::<Incident>(StatusCode::OK)

@@ -7,7 +7,6 @@ use axum::response::Response;
 use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use zooscope_protocol::RefusalCode;
 use zooscope_protocol::api::{ClusterBody, JournalPage};
 
 use super::Problem;
@@ -54,6 +53,6 @@ pub(super) async fn stream(
     stream::upgrade(app, streams, principal, request).map_err(|error| {
         let detail =
             format!("this address is a WebSocket stream, but the request is not a handshake: {error}");
-        Problem::new(RefusalCode::BadRequest, detail)
+        Problem::bad_request(detail)
     })
 }

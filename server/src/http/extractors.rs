@@ -1,6 +1,6 @@
 //! Extractors for handlers. Invalid requests are answered with a problem.
 
-use axum::extract::rejection::{JsonRejection, QueryRejection};
+use axum::extract::rejection::JsonRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
@@ -53,7 +53,7 @@ pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, Pro
     if (1..=View::MAX_ROWS).contains(&limit) {
         Ok(limit as usize)
     } else {
-        Err(Problem::new(RefusalCode::BadRequest, format!("`limit` must be 1 to {}", View::MAX_ROWS)))
+        Err(Problem::bad_request(format!("`limit` must be 1 to {}", View::MAX_ROWS)))
     }
 }
 
@@ -74,7 +74,7 @@ impl FromRequestParts<App> for ClusterContext {
         let Path(Params { cluster }) = parts
             .extract::<Path<Params>>()
             .await
-            .map_err(|_| Problem::new(RefusalCode::BadRequest, "the path names no cluster"))?;
+            .map_err(|_| Problem::bad_request("the path names no cluster"))?;
         let unknown = || {
             let detail = format!("there is no cluster called `{cluster}`; GET /api/v1/clusters lists them");
             Problem::new(RefusalCode::UnknownCluster, detail)
@@ -110,9 +110,7 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
 
     async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
         let query = axum::extract::Query::<T>::try_from_uri(&parts.uri);
-        query
-            .map(|query| Self(query.0))
-            .map_err(|rejection: QueryRejection| Problem::new(RefusalCode::BadRequest, rejection.body_text()))
+        query.map(|query| Self(query.0)).map_err(|rejection| Problem::bad_request(rejection.body_text()))
     }
 }
 
@@ -142,13 +140,10 @@ impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, M
         };
         match Json::<T>::from_request(Request::from_parts(head, body.into()), app).await {
             Ok(Json(body)) => Ok(Self(body)),
-            Err(rejection) => {
-                let code = match &rejection {
-                    JsonRejection::MissingJsonContentType(_) => RefusalCode::BadMediaType,
-                    _ => RefusalCode::BadBody,
-                };
-                Err(Problem::new(code, rejection.body_text()))
+            Err(JsonRejection::MissingJsonContentType(rejection)) => {
+                Err(Problem::new(RefusalCode::BadMediaType, rejection.body_text()))
             }
+            Err(rejection) => Err(Problem::new(RefusalCode::BadBody, rejection.body_text())),
         }
     }
 }

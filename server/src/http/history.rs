@@ -1,15 +1,15 @@
-//! The recorded past: its period, the changes of locks, and their timelines.
+//! The recorded past: its period, the changes of locks, their timelines, and the contention map.
 
 use axum::Json;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use zooscope_protocol::history::{HistoryStep, LockTimeline, RecordedPeriod};
-use zooscope_protocol::{RefusalCode, Timestamp};
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{ContentionBy, ContentionMap, HistoryStep, LockTimeline, RecordedPeriod};
 
 use super::Problem;
 use super::extractors::{Query, VisibleCluster, parse_limit, parse_path};
 use crate::clock;
-use crate::recorder::Direction;
+use crate::recorder::{ContentionQuery, Direction};
 
 pub(super) async fn period(cluster: VisibleCluster) -> Json<RecordedPeriod> {
     Json(cluster.recorded_period())
@@ -43,17 +43,42 @@ pub(super) struct TimelineQuery {
     limit: Option<u32>,
 }
 
-/// The holders and waiters of a lock, by default in the last hour.
+/// The holders and waiters of a lock.
 pub(super) async fn lock(
     cluster: VisibleCluster,
     Query(TimelineQuery { path, from, to, limit }): Query<TimelineQuery>,
 ) -> Result<Json<LockTimeline>, Problem> {
-    const HOUR_MS: i64 = 60 * 60 * 1_000;
     let (path, limit) = (parse_path(&path)?, parse_limit(limit, 1_000)?);
+    Ok(Json(cluster.lock_timeline(&path, time_range(from, to)?, limit).await?))
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ContentionParameters {
+    from: Option<Timestamp>,
+    to: Option<Timestamp>,
+    #[serde(default)]
+    by: ContentionBy,
+    limit: Option<u32>,
+}
+
+/// How long clients were blocked.
+pub(super) async fn contention(
+    cluster: VisibleCluster,
+    Query(ContentionParameters { from, to, by, limit }): Query<ContentionParameters>,
+) -> Result<Json<ContentionMap>, Problem> {
+    let limit = parse_limit(limit, 50)?;
+    let (from, to) = time_range(from, to)?;
+    let map =
+        tokio::task::spawn_blocking(move || cluster.contention(&ContentionQuery { from, to, by, limit }));
+    let failed = |error: &dyn std::error::Error| Problem::log("cannot read the contention map", error);
+    map.await.map_err(|error| failed(&error))?.map(Json).map_err(|error| failed(&error))
+}
+
+/// By default, the last hour.
+fn time_range(from: Option<Timestamp>, to: Option<Timestamp>) -> Result<(Timestamp, Timestamp), Problem> {
+    const HOUR_MS: i64 = 60 * 60 * 1_000;
     let to = to.unwrap_or_else(clock::now);
     let from = from.unwrap_or(Timestamp(to.0.saturating_sub(HOUR_MS)));
-    if from >= to {
-        return Err(Problem::new(RefusalCode::BadRequest, "`from` must be earlier than `to`"));
-    }
-    Ok(Json(cluster.lock_timeline(&path, (from, to), limit).await?))
+    if from < to { Ok((from, to)) } else { Err(Problem::bad_request("`from` must be earlier than `to`")) }
 }

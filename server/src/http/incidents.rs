@@ -97,7 +97,7 @@ pub(super) async fn mute(
     let IncidentRecord { id: number, finding, .. } = record.as_ref().map_err(|_| unknown_incident())?;
     if minutes > MAX_MUTE_MINUTES {
         let detail = format!("`minutes` must be at most {MAX_MUTE_MINUTES}, which is a week");
-        return Err(Problem::new(RefusalCode::BadRequest, detail));
+        return Err(Problem::bad_request(detail));
     }
     let until = (minutes > 0).then(|| Timestamp(clock::now().0 + i64::from(minutes) * 60_000));
     let what = format!("incident {number} ({}, {})", finding.code, finding.about);

@@ -1,7 +1,7 @@
 //! Errors as RFC 9457 problems, each with a stable code.
 
 use axum::Json;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::{Plan, Refusal, RefusalCode, api};
 
@@ -18,6 +18,10 @@ pub struct Problem {
 impl Problem {
     pub fn new(code: RefusalCode, detail: impl Into<String>) -> Self {
         Refusal::new(code, detail).into()
+    }
+
+    pub fn bad_request(detail: impl Into<String>) -> Self {
+        Self::new(RefusalCode::BadRequest, detail)
     }
 
     /// A failure of the server. Log the reason before.
@@ -67,7 +71,6 @@ impl From<zookeeper::Error> for Problem {
     }
 }
 
-/// The HTTP status of a code.
 fn status(code: RefusalCode) -> StatusCode {
     match code {
         RefusalCode::BadRequest | RefusalCode::BadBody | RefusalCode::BadPath | RefusalCode::BadFrame => {
@@ -134,9 +137,6 @@ impl IntoResponse for Problem {
             code: self.refusal.code,
             plan: self.plan,
         };
-        let mut response = (status, Json(body)).into_response();
-        let problem = HeaderValue::from_static("application/problem+json");
-        response.headers_mut().insert(header::CONTENT_TYPE, problem);
-        response
+        (status, [(header::CONTENT_TYPE, "application/problem+json")], Json(body)).into_response()
     }
 }

@@ -15,7 +15,6 @@ use crate::app::{App, ClusterContext};
 use crate::auth::{Permission, Principal, root_scope};
 use crate::config::recipe::to_toml;
 use crate::recipes::ChangeError;
-use crate::telemetry::error_chain;
 
 pub(super) async fn list(State(app): State<App>, principal: Principal) -> Json<RecipesBody> {
     Json(recipes_body(&app, &principal))
@@ -119,7 +118,6 @@ fn bad_recipe(error: DeclaredError) -> Problem {
     Problem::new(RefusalCode::BadRecipe, format!("`{}`: {error}", error.key()))
 }
 
-fn internal_error(error: &(dyn std::error::Error + 'static)) -> Problem {
-    tracing::error!(error = %error_chain(error), "cannot process recipes");
-    Problem::internal()
+fn internal_error(error: &dyn std::error::Error) -> Problem {
+    Problem::log("cannot process recipes", error)
 }

@@ -37,7 +37,7 @@ pub(super) async fn search(
     let limit = parse_limit(parameters.limit, 100)?;
     let after = parameters.after.as_deref().map(parse_path).transpose()?;
     if parameters.q.len() > MAX_QUERY_BYTES {
-        return Err(bad_request(format!("`q` has at most {MAX_QUERY_BYTES} bytes")));
+        return Err(Problem::bad_request(format!("`q` has at most {MAX_QUERY_BYTES} bytes")));
     }
     let searches = &context.app.searches;
     let all = searches.acquire(Some(String::new()), MAX_SEARCHES);
@@ -50,7 +50,8 @@ pub(super) async fn search(
     // The search continues if the request is dropped. The server waits for it when it stops.
     let search = context.app.tasks.spawn_blocking(move || {
         let _permits = permits;
-        let query = SearchQuery::parse(&parameters.q).map_err(|error| bad_request(error.to_string()))?;
+        let query =
+            SearchQuery::parse(&parameters.q).map_err(|error| Problem::bad_request(error.to_string()))?;
         let read_data = |path: &ZnodePath| {
             let read = parameters.all_data.then(|| runtime.block_on(cluster.read_data(path)))?;
             // The page counts znodes that could not be read.
@@ -60,12 +61,5 @@ pub(super) async fn search(
         let end = Instant::now() + SEARCH_TIME;
         Ok(Json(revision.search(&query, after.as_ref(), limit, || Instant::now() >= end, read_data)))
     });
-    search.await.unwrap_or_else(|error| {
-        tracing::error!(%error, "a search crashed");
-        Err(Problem::internal())
-    })
-}
-
-fn bad_request(detail: String) -> Problem {
-    Problem::new(RefusalCode::BadRequest, detail)
+    search.await.map_err(|error| Problem::log("a search crashed", &error))?
 }

@@ -27,7 +27,7 @@ pub(super) async fn list(
     cluster: VisibleCluster,
     Query(ListQuery { q: query, limit, at }): Query<ListQuery>,
 ) -> Result<Json<Vec<ClientSessionBody>>, Problem> {
-    let view = View::Sessions { query, limit: row_limit(limit)? };
+    let view = View::Sessions { query, limit: parse_limit(limit, 500)? as u32 };
     let sessions = match cluster.revision_for(&view, at).await?.view(&view) {
         Content::Sessions(list) => list.rows,
         _ => Vec::new(),
@@ -49,9 +49,8 @@ pub(super) async fn get(
     cluster: VisibleCluster,
     Query(SessionQuery { session, at }): Query<SessionQuery>,
 ) -> Result<Json<ClientSessionDetail>, Problem> {
-    let session = session
-        .parse::<SessionId>()
-        .map_err(|error| Problem::new(RefusalCode::BadRequest, format!("`session`: {error}")))?;
+    let session =
+        session.parse::<SessionId>().map_err(|error| Problem::bad_request(format!("`session`: {error}")))?;
     let view = View::Session { session };
     let detail = match cluster.revision_for(&view, at).await?.view(&view) {
         Content::Session(detail) => detail,
@@ -96,10 +95,6 @@ pub(super) async fn findings(
     cluster: VisibleCluster,
     Query(FindingsQuery { code, limit, at }): Query<FindingsQuery>,
 ) -> Result<Json<FindingList>, Problem> {
-    let limit = row_limit(limit)? as usize;
+    let limit = parse_limit(limit, 500)?;
     Ok(Json(cluster.revision_at(at).await?.findings(code.as_deref(), limit)))
-}
-
-fn row_limit(given: Option<u32>) -> Result<u32, Problem> {
-    parse_limit(given, 500).map(|rows| u32::try_from(rows).unwrap_or(View::MAX_ROWS))
 }

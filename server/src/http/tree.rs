@@ -37,7 +37,7 @@ pub(super) async fn node(
     let bytes = bytes.unwrap_or(DEFAULT_DATA_BYTES);
     if bytes > MAX_DATA_BYTES {
         let detail = format!("`bytes` must be at most {MAX_DATA_BYTES}; `node/data` returns all data");
-        return Err(Problem::new(RefusalCode::BadRequest, detail));
+        return Err(Problem::bad_request(detail));
     }
     let mut node = read_node(&cluster, &path).await?;
     node.truncated |= node.data.0.len() > bytes;
