@@ -3,10 +3,9 @@
 
 use std::borrow::Cow;
 
-use axum::body::Bytes;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
-use axum::response::{Html, IntoResponse, Response};
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::response::{AppendHeaders, Html, IntoResponse, Response};
 use rust_embed::RustEmbed;
 
 use crate::app::App;
@@ -44,46 +43,25 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     }
     let original = Site::get(path)?;
     let etag = format!("\"{}\"", hex::encode(&original.metadata.sha256_hash()[..16]));
-    let cached = headers.get(header::IF_NONE_MATCH).is_some_and(|known| known == etag.as_str());
-    let mut response = if cached {
-        StatusCode::NOT_MODIFIED.into_response()
-    } else {
-        let accepted =
-            headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let (encoding, body) = encoded(path, accepted).unwrap_or((None, original.data));
-        let mut response = shared(body).into_response();
-        if let Ok(media_type) = HeaderValue::from_str(original.metadata.mimetype()) {
-            response.headers_mut().insert(header::CONTENT_TYPE, media_type);
-        }
-        if let Some(encoding) = encoding {
-            response.headers_mut().insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding));
-        }
-        response
-    };
-    let headers = response.headers_mut();
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=31536000, immutable"));
-    headers.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
-    if let Ok(etag) = HeaderValue::from_str(&etag) {
-        headers.insert(header::ETAG, etag);
+    let cache_headers = [
+        (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
+        (header::VARY, "Accept-Encoding"),
+        (header::ETAG, &etag),
+    ];
+    if headers.get(header::IF_NONE_MATCH).is_some_and(|cached| cached == etag.as_str()) {
+        return Some((StatusCode::NOT_MODIFIED, cache_headers).into_response());
     }
-    Some(response)
-}
-
-/// Embedded files are sent without a copy. Debug builds read them from disk instead.
-fn shared(data: Cow<'static, [u8]>) -> Bytes {
-    match data {
-        Cow::Borrowed(bytes) => Bytes::from_static(bytes),
-        Cow::Owned(bytes) => bytes.into(),
-    }
+    let accepted = headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
+    let (encoding, body) = compressed(path, accepted.unwrap_or_default()).unzip();
+    let encoding = AppendHeaders(encoding.map(|name| (header::CONTENT_ENCODING, name)));
+    let content_type = [(header::CONTENT_TYPE, original.metadata.mimetype())];
+    Some((cache_headers, content_type, encoding, body.unwrap_or(original.data)).into_response())
 }
 
 /// The best of the encodings that the browser accepts and the bundler made.
-fn encoded(path: &str, accepted: &str) -> Option<(Option<&'static str>, Cow<'static, [u8]>)> {
+fn compressed(path: &str, accepted: &str) -> Option<(&'static str, Cow<'static, [u8]>)> {
     let accepts =
         |name: &str| accepted.split(',').any(|item| item.split(';').next().map(str::trim) == Some(name));
-    let best = |name: &'static str, suffix: &str| {
-        let file = Site::get(&format!("{path}{suffix}")).filter(|_| accepts(name))?;
-        Some((Some(name), file.data))
-    };
-    best("br", ".br").or_else(|| best("gzip", ".gz"))
+    let mut encodings = [("br", "br"), ("gzip", "gz")].into_iter().filter(|(name, _)| accepts(name));
+    encodings.find_map(|(name, extension)| Some((name, Site::get(&format!("{path}.{extension}"))?.data)))
 }

@@ -18,11 +18,8 @@ pub(super) fn file_headers(media_type: &str, name: &str) -> [(HeaderName, String
 
 /// Keeps the end of a long name, which has the extension. The result is not empty, hidden or a path.
 fn safe_file_name(name: &str) -> String {
-    let is_safe = |character: &char| character.is_ascii_alphanumeric() || "-_.".contains(*character);
-    let characters: Vec<char> =
-        name.chars().map(|character| if is_safe(&character) { character } else { '_' }).collect();
-    let name: String = characters[characters.len().saturating_sub(MAX_NAME_LENGTH)..].iter().collect();
-    match name.trim_matches('.') {
+    let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "_");
+    match name[name.len().saturating_sub(MAX_NAME_LENGTH)..].trim_matches('.') {
         "" => "data".to_owned(),
         name => name.to_owned(),
     }

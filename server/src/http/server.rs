@@ -2,8 +2,6 @@
 //!
 //! It speaks HTTP/1.1 only: HTTP/2 would save little here, and gives clients more ways to cost the server.
 
-use std::convert::Infallible;
-use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,11 +53,7 @@ pub async fn serve(
     if let Err(error) = limit_stalls(&listener) {
         tracing::warn!(%error, "cannot set a timeout for clients that stop reading");
     }
-    loop {
-        let accepted = tokio::select! {
-            () = stop.cancelled() => break,
-            accepted = listener.accept() => accepted,
-        };
+    while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
         let Ok((mut stream, peer)) = accepted else {
             tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
@@ -89,35 +83,29 @@ pub async fn serve(
     tasks.wait().await;
 }
 
-fn serve_connection(
+async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     peer: SocketAddr,
     router: Router,
     stop: CancellationToken,
-) -> impl Future<Output = ()> + Send {
+) {
     let service = service_fn(move |request: hyper::Request<Incoming>| {
         let mut request = request.map(axum::body::Body::new);
         request.extensions_mut().insert(ConnectInfo(peer));
-        let router = router.clone();
-        async move { Ok::<_, Infallible>(router.oneshot(request).await.unwrap_or_else(|never| match never {})) }
+        router.clone().oneshot(request)
     });
-    async move {
-        let connection = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(HEADER_TIMEOUT)
-            .max_buf_size(MAX_HEADER_BYTES)
-            .max_headers(MAX_HEADERS)
-            .serve_connection(TokioIo::new(stream), service)
-            .with_upgrades();
-        let mut connection = std::pin::pin!(connection);
-        // Errors only concern this client, and end its connection.
-        tokio::select! {
-            ended = connection.as_mut() => drop(ended),
-            () = stop.cancelled() => {
-                connection.as_mut().graceful_shutdown();
-                connection.await.ok();
-            }
-        }
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADER_TIMEOUT)
+        .max_buf_size(MAX_HEADER_BYTES)
+        .max_headers(MAX_HEADERS)
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
+    let mut connection = std::pin::pin!(connection);
+    // Errors only concern this client, and end its connection.
+    if stop.run_until_cancelled(connection.as_mut()).await.is_none() {
+        connection.as_mut().graceful_shutdown();
+        connection.await.ok();
     }
 }
 
