@@ -58,7 +58,7 @@ struct Header<'a> {
 }
 
 /// The line of a znode.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Line {
     path: ZnodePath,
     /// The data if it is UTF-8.
@@ -134,15 +134,9 @@ pub(super) async fn export(
 
     let at = clock::now();
     let time: String = at.to_string().chars().filter(char::is_ascii_alphanumeric).collect();
-    let name = format!("{}{}-{time}.jsonl.gz", context.name(), path.as_str().replace('/', "-"));
-    let header = Header {
-        format: FORMAT,
-        cluster: context.name(),
-        path: &path,
-        revision: revision.id(),
-        at,
-        acl: with_acls,
-    };
+    let file_name = format!("{name}{}-{time}.jsonl.gz", path.as_str().replace('/', "-"));
+    let header =
+        Header { format: FORMAT, cluster: name, path: &path, revision: revision.id(), at, acl: with_acls };
     let mut file = GzEncoder::new(Vec::new(), Compression::fast());
     // Writing to memory cannot fail.
     file.write_all(&json_line(&header)).ok();
@@ -157,7 +151,7 @@ pub(super) async fn export(
         hash: Sha256::new(),
         _permit: permit,
     };
-    Ok((file_headers("application/gzip", &name), Body::from_stream(chunks(export))).into_response())
+    Ok((file_headers("application/gzip", &file_name), Body::from_stream(chunks(export))).into_response())
 }
 
 fn chunks(export: Export) -> impl Stream<Item = Result<Vec<u8>, BoxError>> {
@@ -195,16 +189,8 @@ impl Export {
     async fn read_line(&self, path: ZnodePath) -> Result<Line, Error> {
         let record = self.revision.record(&path).cloned().unwrap_or_default();
         let stat = record.stat;
-        let mut line = Line {
-            omitted: None,
-            text: None,
-            base64: None,
-            changed: false,
-            acl: None,
-            session: stat.owner(),
-            children_created: stat.children_created(),
-            path,
-        };
+        let (session, children_created) = (stat.owner(), stat.children_created());
+        let mut line = Line { path, session, children_created, ..Line::default() };
         let is_complete = usize::try_from(stat.data_length).is_ok_and(|length| length == record.data.len());
         if !record.readable {
             let is_masked = !self.revision.visibility().can_see_data(&line.path);

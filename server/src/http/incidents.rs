@@ -1,7 +1,6 @@
 //! Incidents, with what users did about them.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use axum::Json;
@@ -13,7 +12,7 @@ use serde::Deserialize;
 use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
-use zooscope_protocol::{Event, EventKind, RefusalCode, Timestamp, ZnodePath};
+use zooscope_protocol::{Event, EventKind, Finding, RefusalCode, Timestamp, ZnodePath};
 
 use super::Problem;
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
@@ -89,12 +88,12 @@ pub(super) async fn mute(
 ) -> Result<Json<Incident>, Problem> {
     let (app, principal, cluster) = (&context.app, &context.principal, context.name());
     let record = find(&context, &id);
-    let path = record.as_ref().ok().and_then(|record| record.finding.about.path());
+    let path = record.as_ref().and_then(|record| record.finding.about.path());
     let scope = path.map_or_else(root_scope, |path| BTreeSet::from([path.clone()]));
     let permission = BTreeSet::from([Permission::Mute]);
     let allowed = app.authorizer.check(principal, &permission, &scope, cluster);
     app.audit.record_if_denied(principal, "mute", Some(cluster), path, allowed).await?;
-    let IncidentRecord { id: number, finding, .. } = record.as_ref().map_err(|_| unknown_incident())?;
+    let IncidentRecord { id: number, finding, .. } = record.as_ref().ok_or_else(unknown_incident)?;
     if minutes > MAX_MUTE_MINUTES {
         let detail = format!("`minutes` must be at most {MAX_MUTE_MINUTES}, which is a week");
         return Err(Problem::bad_request(detail));
@@ -114,14 +113,13 @@ fn unknown_incident() -> Problem {
     Problem::new(RefusalCode::NotFound, "there is no incident with this number; old ones are deleted")
 }
 
-fn find(context: &ClusterContext, id: &str) -> Result<IncidentRecord, Problem> {
-    let id: u64 = id.parse().map_err(|_| unknown_incident())?;
-    let mut records = context.visible().incidents().into_iter();
-    records.find(|record| record.id == id).ok_or_else(unknown_incident)
+fn find(context: &ClusterContext, id: &str) -> Option<IncidentRecord> {
+    let id: u64 = id.parse().ok()?;
+    context.visible().incidents().into_iter().find(|record| record.id == id)
 }
 
 async fn incident(context: &ClusterContext, id: &str) -> Result<Incident, Problem> {
-    let record = find(context, id)?;
+    let record = find(context, id).ok_or_else(unknown_incident)?;
     with_actions(context, vec![record]).await.pop().ok_or_else(unknown_incident)
 }
 
@@ -132,32 +130,24 @@ fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
 
 /// Adds what users did at the znodes of each incident while it was open.
 async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) -> Vec<Incident> {
+    if records.is_empty() {
+        return Vec::new();
+    }
     let cluster = Some(context.name().to_owned());
     let from = records.iter().map(|record| record.since).min();
     let to = records.iter().map(last_action_at).max().map(|last| Timestamp(last.0.saturating_add(1)));
     let filter = Filter { cluster, from, to, newest: true, ..Filter::default() };
-    let entries = if from.is_none() { Ok(Vec::new()) } else { read_actions(context, filter).await };
+    let entries = context.app.audit.page(filter, MAX_ACTIONS).await.map(|page| page.items);
     let entries = entries.unwrap_or_else(|error| {
-        tracing::error!(error, "the actions of incidents cannot be read from the audit log");
+        tracing::error!(error = error_chain(&error), "cannot read the actions of incidents");
         Vec::new()
     });
-    records.into_iter().map(|record| to_incident(record, &entries)).collect()
-}
-
-/// The visible actions, the oldest first. Errors: why the log cannot be read.
-async fn read_actions(
-    context: &ClusterContext,
-    filter: Filter,
-) -> Result<Vec<(Option<ZnodePath>, AuditEntry)>, String> {
-    let page = context.app.audit.page(filter, MAX_ACTIONS).await.map_err(|error| error_chain(&error))?;
     let visibility = context.app.authorizer.visibility(&context.principal, context.name());
-    let is_action = |entry: &AuditEntry| entry.kind != "export" && entry.outcome.as_deref() != Some("denied");
-    let entries = page.items.into_iter().rev().filter(is_action);
-    let with_path = entries.map(|entry| {
-        let path = entry.path.as_deref().and_then(|path| ZnodePath::parse(path).ok());
-        (path, entry)
-    });
-    Ok(with_path.filter(|(path, _)| path.as_ref().is_none_or(|path| visibility.can_see(path))).collect())
+    let is_action =
+        |entry: &&AuditEntry| entry.kind != "export" && entry.outcome.as_deref() != Some("denied");
+    let mut actions: Vec<Event> = entries.iter().rev().filter(is_action).map(to_event).collect();
+    actions.retain(|action| action.path.as_ref().is_none_or(|path| visibility.can_see(path)));
+    records.into_iter().map(|record| to_incident(record, &actions)).collect()
 }
 
 /// The latest time at which an action can belong to an incident.
@@ -165,35 +155,30 @@ fn last_action_at(record: &IncidentRecord) -> Timestamp {
     Timestamp(record.until.map_or(i64::MAX, |until| until.0 + ACTION_DELAY_MS))
 }
 
-fn to_incident(record: IncidentRecord, entries: &[(Option<ZnodePath>, AuditEntry)]) -> Incident {
-    let end = last_action_at(&record);
-    // The eviction of a session has no path.
-    let is_about = |(path, entry): &&(Option<ZnodePath>, AuditEntry)| {
-        (record.since..=end).contains(&entry.at)
-            && path.as_ref().is_none_or(|path| paths(&record).any(|own| path.is_within(own)))
-    };
-    let to_event = |(path, entry): &(Option<ZnodePath>, AuditEntry)| Event {
+fn to_event(entry: &AuditEntry) -> Event {
+    let path = entry.path.as_deref().and_then(|path| ZnodePath::parse(path).ok());
+    let note = Some(describe_action(entry, entry.outcome.as_deref().unwrap_or("running")));
+    Event {
         seq: entry.seq,
         at: entry.at,
         kind: EventKind::Action,
-        path: path.clone(),
+        path,
         zxid: None,
         previous_zxid: None,
-        note: Some(describe_action(entry, entry.outcome.as_deref().unwrap_or("running"))),
-    };
-    let actions = entries.iter().filter(is_about).map(to_event).collect();
-    Incident {
-        id: record.id,
-        code: record.finding.code,
-        severity: record.finding.severity,
-        about: record.finding.about,
-        sentence: record.finding.sentence,
-        since: record.since,
-        until: record.until,
-        sessions: record.sessions,
-        actions,
-        muted_until: record.muted_until,
+        note,
     }
+}
+
+fn to_incident(record: IncidentRecord, actions: &[Event]) -> Incident {
+    // The eviction of a session has no path.
+    let is_related = |action: &&Event| {
+        (record.since..=last_action_at(&record)).contains(&action.at)
+            && action.path.as_ref().is_none_or(|path| paths(&record).any(|own| path.is_within(own)))
+    };
+    let actions = actions.iter().filter(is_related).cloned().collect();
+    let IncidentRecord { id, finding, since, until, sessions, muted_until, .. } = record;
+    let Finding { code, severity, about, sentence, .. } = finding;
+    Incident { id, code, severity, about, sentence, since, until, sessions, actions, muted_until }
 }
 
 /// A report for a post-mortem.
@@ -210,8 +195,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
     );
     if !incident.sessions.is_empty() {
         let sessions: Vec<String> = incident.sessions.iter().map(|session| format!("`{session}`")).collect();
-        // Writing to a string cannot fail.
-        let _ = writeln!(text, "- Affected sessions: {}", sessions.join(", "));
+        text += &format!("- Affected sessions: {}\n", sessions.join(", "));
     }
     text.push_str("\n## Actions\n\n");
     if incident.actions.is_empty() {
@@ -220,7 +204,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
     for Event { at, path, note, .. } in &incident.actions {
         let place = path.as_ref().map(|path| format!(" ({path})")).unwrap_or_default();
         let note = escape_markdown(&format!("{}{place}", note.as_deref().unwrap_or_default()));
-        let _ = writeln!(text, "- {at:#}: {note}");
+        text += &format!("- {at:#}: {note}\n");
     }
     text
 }
@@ -242,32 +226,23 @@ fn escape_markdown(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::{Finding, FindingSubject, SessionId, Severity};
+    use zooscope_protocol::{FindingSubject, SessionId, Severity};
 
     use super::*;
 
-    fn entry(at: i64, path: Option<&str>, kind: &str) -> (Option<ZnodePath>, AuditEntry) {
+    fn entry(at: i64, path: Option<&str>, kind: &str) -> Event {
         let author = crate::audit::Author::unauthenticated("ann", std::net::IpAddr::from([127, 0, 0, 1]));
         let entry = crate::audit::new_action(author, "id", kind);
         let outcome = Some("done".to_owned());
         let reason = Some("it *hung*".to_owned());
-        (
-            path.map(|path| ZnodePath::parse(path).unwrap()),
-            AuditEntry { at: Timestamp(at), outcome, reason, ..entry },
-        )
+        to_event(&AuditEntry { at: Timestamp(at), path: path.map(str::to_owned), outcome, reason, ..entry })
     }
 
     #[test]
     fn report_lists_actions_at_the_lock() {
-        let lock = ZnodePath::parse("/locks/pay").unwrap();
+        let lock = FindingSubject::Lock(ZnodePath::parse("/locks/pay").unwrap());
         let sentence = "<b>x</b> has been waiting.".to_owned();
-        let finding = Finding::new(
-            "waiting_long",
-            Severity::Critical,
-            FindingSubject::Lock(lock),
-            sentence,
-            Vec::new(),
-        );
+        let finding = Finding::new("waiting_long", Severity::Critical, lock, sentence, Vec::new());
         let record = IncidentRecord {
             id: 7,
             finding,

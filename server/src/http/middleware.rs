@@ -173,6 +173,7 @@ mod tests {
     #[test]
     fn foreign_host_is_refused() {
         let allowed = ["ops.example".to_owned()];
+        let check = |headers: &[(&str, &str)]| check_request(Some(&allowed), false, &request("GET", headers));
         for host in [
             "localhost:9180",
             "127.0.0.1:1",
@@ -183,10 +184,7 @@ mod tests {
             "OPS.example",
             "ops.example",
         ] {
-            assert!(
-                check_request(Some(&allowed), false, &request("GET", &[("host", host)])).is_ok(),
-                "{host}"
-            );
+            assert!(check(&[("host", host)]).is_ok(), "{host}");
         }
         for host in [
             "evil.example",
@@ -214,11 +212,9 @@ mod tests {
             "0.0.0.0",
             "",
         ] {
-            let problem =
-                check_request(Some(&allowed), false, &request("GET", &[("host", host)])).expect_err(host);
+            let problem = check(&[("host", host)]).expect_err(host);
             assert_eq!(problem.code(), RefusalCode::ForeignHost, "{host}");
         }
-        let check = |headers: &[(&str, &str)]| check_request(Some(&allowed), false, &request("GET", headers));
         let forwarded = [("host", "evil.example"), ("x-forwarded-host", "localhost")];
         assert!(check(&forwarded).is_err(), "X-Forwarded-Host is ignored");
         assert!(check(&[]).is_err());
