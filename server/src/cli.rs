@@ -7,10 +7,11 @@ mod views;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
 use zooscope::{config, telemetry};
 use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::{Timestamp, ZnodePath};
+use zooscope_protocol::{Severity, Timestamp, ZnodePath};
 
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags};
@@ -69,8 +70,8 @@ pub(crate) enum View {
     /// List the problems, the worst first.
     Findings {
         /// Exit with 3 if a problem has at least this severity.
-        #[arg(long, value_name = "SEVERITY")]
-        fail_on: Option<MinSeverity>,
+        #[arg(long, value_name = "SEVERITY", value_parser = severity_parser())]
+        fail_on: Option<Severity>,
         #[command(flatten)]
         flags: ViewFlags,
     },
@@ -84,11 +85,9 @@ pub(crate) enum View {
     },
 }
 
-#[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum MinSeverity {
-    Info,
-    Warn,
-    Critical,
+fn severity_parser() -> impl TypedValueParser<Value = Severity> {
+    PossibleValuesParser::new(["info", "warn", "critical"])
+        .try_map(|name| serde_json::from_value(name.into()))
 }
 
 #[derive(Debug, Args)]

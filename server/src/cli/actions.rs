@@ -44,27 +44,19 @@ pub(super) async fn release(
     let read_lock = async |path: &ZnodePath| {
         from_json::<LockBody>(&client.get("locks/at", &[("path", path.as_str())]).await?)
     };
-    let lock =
-        read_lock(node.part_of.as_ref().filter(|_| node.recipe.is_none()).map_or(path, |lock| &lock.path))
-            .await?
-            .lock;
+    let parent_lock = node.part_of.as_ref().filter(|_| node.recipe.is_none());
+    let lock = read_lock(parent_lock.map_or(path, |lock| &lock.path)).await?.lock;
     let is_selected = |member: &&Member| {
         (lock.path == *path || member.path == *path)
             && session.is_none_or(|session| member.session == Some(session))
     };
-    let target = match lock.holders.iter().filter(is_selected).collect::<Vec<_>>()[..] {
-        [holder] => Target::from(holder),
-        [] => {
-            return Err(Failure::runtime(
-                "the lock has no such holder; `zooscope who` lists its holders (not_holder)",
-            ));
-        }
-        _ => {
-            return Err(Failure::usage(
-                "the lock has several holders; choose one with --session, or name its znode",
-            ));
-        }
-    };
+    let mut holders = lock.holders.iter().filter(is_selected);
+    let no_holder = "the lock has no such holder; `zooscope who` lists its holders (not_holder)";
+    let target = Target::from(holders.next().context(no_holder)?);
+    if holders.next().is_some() {
+        let message = "the lock has several holders; choose one with --session, or name its znode";
+        return Err(Failure::usage(message));
+    }
     execute(&client, &Action::Release(target), flags).await?;
     if !flags.dry_run
         && !flags.json
@@ -114,12 +106,8 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
             [] => flags.ticket.clone(),
             _ => Some(ask(&flags.ticket, "--ticket", &format!("Ticket like {}", tickets.join(" and ")))?),
         },
-        confirm: match body.confirmation() {
-            Some(confirmation) => ask(
-                &flags.confirm,
-                "--confirm",
-                &format!("Type {} to confirm", one_line(&confirmation.expected)),
-            )?,
+        confirm: match body.confirmation().map(|confirmation| one_line(&confirmation.expected)) {
+            Some(text) => ask(&flags.confirm, "--confirm", &format!("Type {text} to confirm"))?,
             None => String::new(),
         },
     };

@@ -69,11 +69,8 @@ impl Client {
             ..config::Flags::default()
         };
         if source == config::Flags::default() && url.is_none() && !needs_console {
-            source.zookeeper = variable("ZOOSCOPE_ZOOKEEPER")
-                .iter()
-                .flat_map(|all| all.split(';'))
-                .map(str::to_owned)
-                .collect();
+            let clusters = variable("ZOOSCOPE_ZOOKEEPER");
+            source.zookeeper = clusters.iter().flat_map(|all| all.split(';')).map(str::to_owned).collect();
             source.config = variable("ZOOSCOPE_CONFIG").map(PathBuf::from);
         }
         if source != config::Flags::default() {
@@ -128,10 +125,8 @@ impl Client {
                 _ if start.elapsed() < CONNECT_TIMEOUT => {}
                 _ => {
                     let cause = info.error.unwrap_or_else(|| "no answer".to_owned());
-                    return Err(Failure::runtime(format!(
-                        "cannot read ZooKeeper at {}: {cause}",
-                        info.connect
-                    )));
+                    let message = format!("cannot read ZooKeeper at {}: {cause}", info.connect);
+                    return Err(Failure::runtime(message));
                 }
             }
             tokio::time::sleep((start.elapsed() / 50).max(Duration::from_millis(5))).await;
@@ -154,11 +149,8 @@ impl Client {
             let mut parameters = [parameters, &[("limit", &limit)]].concat();
             parameters.extend(after.as_deref().map(|after| ("after", after)));
             let mut page = self.get(path, &parameters).await?;
-            items.append(
-                page.get_mut("items")
-                    .and_then(Value::as_array_mut)
-                    .context("the console's answer is not a page")?,
-            );
+            let page_items = page.get_mut("items").and_then(Value::as_array_mut);
+            items.append(page_items.context("the console's answer is not a page")?);
             after = page["next"].as_str().map(str::to_owned);
             if after.is_none() {
                 page["items"] = items.into();
@@ -186,11 +178,8 @@ impl Client {
             } else {
                 "check --url, or read ZooKeeper directly with --zookeeper"
             };
-            Failure::runtime(format!(
-                "the console at {} does not answer: {}; {advice}",
-                self.url,
-                error.root_cause()
-            ))
+            let cause = error.root_cause();
+            Failure::runtime(format!("the console at {} does not answer: {cause}; {advice}", self.url))
         })?;
         if status.is_success() {
             return Ok(bytes);

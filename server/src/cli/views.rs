@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 use zooscope::clock;
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::duration::format_duration;
-use zooscope_protocol::history::{LockTimeline, RecordedPeriod};
+use zooscope_protocol::history::{LockTimeline, RecordedPeriod, RecordingGap};
 use zooscope_protocol::view::FindingList;
-use zooscope_protocol::{Child, Lock, Member, Severity, Timestamp};
+use zooscope_protocol::{Child, Lock, Member, Queue, Timestamp};
 
 use super::client::{Client, from_json};
-use super::{Failure, MinSeverity, View, one_line};
+use super::{Failure, View, one_line};
 
 pub(super) struct Output {
     pub(super) bytes: Vec<u8>,
@@ -55,23 +55,15 @@ pub(super) async fn render(client: &Client, view: &View, as_json: bool) -> Resul
         View::Findings { fail_on, .. } => {
             let list = client.get("findings", &[("limit", &limit)]).await?;
             let worst = from_json::<FindingList>(&list)?.rows.iter().map(|finding| finding.severity).max();
-            let minimum = fail_on.map(|minimum| match minimum {
-                MinSeverity::Info => Severity::Info,
-                MinSeverity::Warn => Severity::Warn,
-                MinSeverity::Critical => Severity::Critical,
-            });
-            if minimum.is_some() && worst >= minimum {
-                failure = Some(Failure {
-                    exit_code: 3,
-                    message: format!("found a problem with the severity {}", cell(worst)),
-                });
+            if fail_on.is_some() && worst >= *fail_on {
+                let message = format!("found a problem with the severity {}", cell(worst));
+                failure = Some(Failure { exit_code: 3, message });
             }
             format(&list, as_json, findings)?
         }
         View::History { lock, since } => {
-            let from = Timestamp(
-                clock::now().0.saturating_sub(since.as_millis().try_into().unwrap_or(i64::MAX)).max(0),
-            );
+            let since_ms = since.as_millis().try_into().unwrap_or(i64::MAX);
+            let from = Timestamp(clock::now().0.saturating_sub(since_ms).max(0));
             let parameters = [("path", lock.path.as_str()), ("from", &from.to_string()), ("limit", &limit)];
             format(&client.get("history/lock", &parameters).await?, as_json, history)?
         }
@@ -103,14 +95,8 @@ fn locks(mut page: Page<LockBody>) -> String {
         // If the console has not seen the hand-over, the time includes the holder's wait.
         let bound = if lock.held_seen { "" } else { "≤ " };
         let held = cell(held_ms.map(|ms| format!("{bound}{}", format_duration(ms))));
-        [
-            cell(&lock.path),
-            cell(lock.kind),
-            holder(&lock),
-            held,
-            cell(lock.blocked),
-            duration(longest_wait_ms),
-        ]
+        let longest_wait = duration(longest_wait_ms);
+        [cell(&lock.path), cell(lock.kind), holder(&lock), held, cell(lock.blocked), longest_wait]
     };
     table(["LOCK", "KIND", "HOLDER", "HELD", "WAITERS", "LONGEST WAIT"], page.items.into_iter().map(row))
 }
@@ -126,42 +112,22 @@ pub(super) fn holder(lock: &Lock) -> String {
 fn queues(page: Page<QueueBody>) -> String {
     let rate = |rate: Option<f64>| cell(rate.map(|rate| format!("{rate:.1}")));
     let row = |QueueBody { queue, oldest_ms, .. }| {
-        [
-            cell(queue.path),
-            cell(queue.kind),
-            cell(queue.depth),
-            cell(queue.in_flight),
-            duration(oldest_ms),
-            rate(queue.in_rate),
-            rate(queue.out_rate),
-        ]
+        let Queue { path, kind, depth, in_flight, in_rate, out_rate, .. } = queue;
+        let oldest = duration(oldest_ms);
+        [cell(path), cell(kind), cell(depth), cell(in_flight), oldest, rate(in_rate), rate(out_rate)]
     };
     table(["QUEUE", "KIND", "ITEMS", "TAKEN", "OLDEST", "IN/S", "OUT/S"], page.items.into_iter().map(row))
 }
 
 fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
-    let row = |member: &Member| {
-        let age = format_duration(member.created.millis_until(now));
-        [
-            cell(member.state),
-            cell(&member.identity),
-            cell(member.session),
-            cell(&member.client),
-            age,
-            cell(&member.name),
-        ]
+    let row = |Member { state, identity, session, client, created, name, .. }: &Member| {
+        let age = format_duration(created.millis_until(now));
+        [cell(state), cell(identity), cell(session), cell(client), age, cell(name)]
     };
-    let members = table(
-        ["STATE", "CLIENT", "SESSION", "ADDRESS", "AGE", "ZNODE"],
-        lock.holders.iter().chain(&lock.waiters).map(row),
-    );
-    format!(
-        "{}: {}, {} ({})\n{members}",
-        cell(&lock.path),
-        cell(lock.kind),
-        lock.recipe,
-        cell(lock.confidence)
-    )
+    let Lock { path, kind, recipe, confidence, holders, waiters, .. } = lock;
+    let rows = holders.iter().chain(waiters).map(row);
+    let members = table(["STATE", "CLIENT", "SESSION", "ADDRESS", "AGE", "ZNODE"], rows);
+    format!("{}: {}, {recipe} ({})\n{members}", cell(path), cell(kind), cell(confidence))
 }
 
 async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure> {
@@ -179,12 +145,13 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
                 found => open.extend(found?),
             }
         }
+        let Child { num_children, data_length, modified, session, .. } = child;
         rows.push([
             cell(path),
-            cell(child.num_children),
-            cell(child.data_length),
-            format!("{:#}", child.modified),
-            cell(child.session),
+            cell(num_children),
+            cell(data_length),
+            format!("{modified:#}"),
+            cell(session),
         ]);
     }
     Ok(table(["ZNODE", "CHILDREN", "BYTES", "CHANGED", "OWNER"], rows.into_iter()))
@@ -213,13 +180,8 @@ fn history(timeline: LockTimeline) -> String {
         [cell(&row.identity), cell(row.session), waited, time(row.acquired), held, time(row.ended)]
     });
     let mut text = table(["CLIENT", "SESSION", "WAITED", "ACQUIRED", "HELD", "ENDED"], rows);
-    for gap in timeline.gaps {
-        text += &format!(
-            "No data from {:#} to {:#}. {}\n",
-            gap.since,
-            gap.until.unwrap_or(timeline.to),
-            gap.cause
-        );
+    for RecordingGap { since, until, cause } in timeline.gaps {
+        text += &format!("No data from {since:#} to {:#}. {cause}\n", until.unwrap_or(timeline.to));
     }
     text + &left_out(timeline.left_out)
 }
