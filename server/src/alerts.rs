@@ -81,7 +81,7 @@ pub struct Alerts {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum SendError {
+enum SendError {
     #[error("the request failed")]
     Request(#[source] reqwest::Error),
     #[error("the receiver answered with status {0}")]
@@ -149,27 +149,14 @@ impl Alerts {
     }
 }
 
-/// The host of a receiver, and whether it accepted the alert.
-pub type TestResult<'a> = (&'a str, Result<(), SendError>);
-
-/// Sends a test alert to each receiver.
-pub async fn send_test<'a>(
-    receivers: &'a [Receiver],
-    cluster: &str,
-    public_url: &str,
-) -> Result<Vec<TestResult<'a>>, String> {
+pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> Result<(), String> {
     let subject = FindingSubject::Directory(ZnodePath::root());
     let sentence = "This is a test. Nothing is wrong.".to_owned();
     let finding = Finding::new("test", Severity::Info, subject, sentence, Vec::new());
     let (since, finding) = (clock::now(), &finding);
     let alert = Alert { cluster, incident: 0, finding, since, until: None, at: None, announced: None };
-    let client = http_client::new()?;
-    let mut results = Vec::new();
-    for receiver in receivers {
-        let body = receiver.format.body(&alert, public_url);
-        results.push((receiver.host.as_str(), receiver.post(&client, &body).await));
-    }
-    Ok(results)
+    let body = receiver.format.body(&alert, public_url);
+    receiver.post(&http_client::new()?, &body).await.map_err(|error| error_chain(&error))
 }
 
 /// Sends the alerts in their order. Retries while the receiver is down.
@@ -184,11 +171,8 @@ async fn deliver(receiver: &Receiver, client: &reqwest::Client, outbox: &mut Out
             Ok(()) => {}
             Err(error) if error.is_temporary() => {
                 if delay == MIN_RETRY_DELAY {
-                    tracing::warn!(
-                        host,
-                        error = error_chain(&error),
-                        "cannot deliver an alert; trying again"
-                    );
+                    let error = error_chain(&error);
+                    tracing::warn!(host, error, "cannot deliver an alert; trying again");
                 }
                 outbox.save_during(tokio::time::sleep(delay)).await;
                 delay = (delay * 2).min(MAX_RETRY_DELAY);
@@ -396,11 +380,8 @@ mod tests {
         ] {
             let finding = finding(severity);
             let alert = alert(&finding, announced, is_open);
-            assert_eq!(
-                (receiver().needs(&alert), pager.needs(&alert)),
-                (everybody, only_critical),
-                "{alert:?}"
-            );
+            assert_eq!(receiver().needs(&alert), everybody, "{alert:?}");
+            assert_eq!(pager.needs(&alert), only_critical, "{alert:?}");
         }
     }
 
@@ -425,10 +406,8 @@ mod tests {
         let finding = finding(Severity::Critical);
         let body = Format::Slack.body(&alert(&finding, None, false), "https://zk.example");
         let text = serde_json::from_str::<serde_json::Value>(&body).unwrap()["text"].to_string();
-        assert!(
-            text.contains("waiting long, /locks/a&amp;b (prod)") && !text.contains("<!channel>"),
-            "{text}"
-        );
+        assert!(text.contains("waiting long, /locks/a&amp;b (prod)"), "{text}");
+        assert!(!text.contains("<!channel>"), "{text}");
         let url = "<https://zk.example/c/prod/lock?path=%2Flocks%2Fa%26b&at=1970-01-01T00%3A00%3A05.000Z|";
         assert!(text.contains(url), "{text}");
     }

@@ -151,7 +151,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::TestAlert(flags) => {
             let config = Config::load(&flags)?;
             if config.alerts.is_empty() {
-                return Err(Failure::usage("alert: the configuration has no [[alert]]".to_owned()));
+                return Err(Failure::usage("alert: the configuration has no [[alert]]"));
             }
             block_on(test_alert(&config))?;
         }
@@ -240,18 +240,18 @@ fn verify_audit(flags: VerifyFlags) -> Result<(), Failure> {
 
 async fn test_alert(config: &Config) -> anyhow::Result<()> {
     let (cluster, public_url) = (&config.clusters[0].name, config.public_url(config.listen.address));
-    let results = send_test(&config.alerts, cluster, &public_url).await.map_err(anyhow::Error::msg)?;
     let mut failed = 0;
-    for (host, result) in &results {
-        match result {
+    for receiver in &config.alerts {
+        let host = &receiver.host;
+        match send_test(receiver, cluster, &public_url).await {
             Ok(()) => println!("{host}: delivered"),
             Err(error) => {
                 failed += 1;
-                println!("{host}: {}", telemetry::error_chain(error));
+                println!("{host}: {error}");
             }
         }
     }
-    anyhow::ensure!(failed == 0, "{failed} of {} receivers did not accept the alert", results.len());
+    anyhow::ensure!(failed == 0, "{failed} of {} receivers did not accept the alert", config.alerts.len());
     Ok(())
 }
 
@@ -342,17 +342,13 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
         data_dir: Some(data_dir),
         ..config::Flags::default()
     };
-    let result = match Config::load(&flags) {
-        Ok(config) => {
-            let ready = |app: &App, address| {
-                announce(app, address);
-                println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");
-                println!("  The clients log what they do to {}\n", log_path.display());
-            };
-            serve(config, ready).await.map_err(Into::into)
-        }
-        Err(error) => Err(error.into()),
+
+    let ready = |app: &App, address| {
+        announce(app, address);
+        println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");
+        println!("  The clients log what they do to {}\n", log_path.display());
     };
+    let result = async { Ok(serve(Config::load(&flags)?, ready).await?) }.await;
     workload.stop().await;
     zookeeper.stop().await;
     result
