@@ -120,7 +120,10 @@ pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result
         () = serving => {}
         () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
     }
-    shut_down(&app).await;
+    tasks.close();
+    if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait()).await.is_err() {
+        tracing::warn!("some tasks did not stop in time");
+    }
     Ok(())
 }
 
@@ -156,15 +159,6 @@ async fn terminated() {
     match signal(SignalKind::terminate()) {
         Ok(mut signal) => drop(signal.recv().await),
         Err(_) => std::future::pending().await,
-    }
-}
-
-/// Stops the tasks of the console and waits for them.
-async fn shut_down(app: &App) {
-    app.stop.cancel();
-    app.tasks.close();
-    if tokio::time::timeout(SHUTDOWN_TIMEOUT, app.tasks.wait()).await.is_err() {
-        tracing::warn!("some tasks did not stop in time");
     }
 }
 
