@@ -71,7 +71,6 @@ pub struct Alert<'a> {
     pub announced: Option<Severity>,
 }
 
-/// The receivers and their queues.
 #[derive(Debug)]
 pub struct Alerts {
     receivers: Vec<(Receiver, mpsc::Sender<String>)>,
@@ -239,11 +238,11 @@ impl Outbox {
 impl Receiver {
     /// A receiver gets an alert when an incident is severe enough, and one when it is resolved.
     fn needs(&self, alert: &Alert<'_>) -> bool {
-        let knows = alert.announced.is_some_and(|severity| self.matches(alert.finding, severity));
+        let was_alerted = alert.announced.is_some_and(|severity| self.matches(alert.finding, severity));
         if alert.until.is_some() {
-            knows
+            was_alerted
         } else {
-            !knows && self.matches(alert.finding, alert.finding.severity)
+            !was_alerted && self.matches(alert.finding, alert.finding.severity)
         }
     }
 
@@ -370,7 +369,7 @@ mod tests {
     fn receiver_gets_one_alert_when_severe_enough() {
         use Severity::{Critical, Warn};
         let pager = Receiver { min_severity: Critical, ..receiver() };
-        for (severity, announced, is_open, everybody, only_critical) in [
+        for (severity, announced, is_open, to_default, to_pager) in [
             (Warn, None, true, true, false),
             (Critical, Some(Warn), true, false, true),
             (Critical, None, true, true, true),
@@ -380,8 +379,8 @@ mod tests {
         ] {
             let finding = finding(severity);
             let alert = alert(&finding, announced, is_open);
-            assert_eq!(receiver().needs(&alert), everybody, "{alert:?}");
-            assert_eq!(pager.needs(&alert), only_critical, "{alert:?}");
+            assert_eq!(receiver().needs(&alert), to_default, "{alert:?}");
+            assert_eq!(pager.needs(&alert), to_pager, "{alert:?}");
         }
     }
 

@@ -306,7 +306,7 @@ impl VisibleCluster {
             return Vec::new();
         }
         let current = self.revision().record(path).map(|record| record.stat.czxid);
-        let mut values = self.cluster.mirror.values().of(path);
+        let mut values = self.cluster.mirror.values().get(path);
         // Other znodes may have been at the same path before.
         let czxid = current.or(values.first().map(|value| value.stat.czxid));
         values.retain(|value| Some(value.stat.czxid) == czxid);

@@ -21,7 +21,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     #[command(flatten)]
-    View(View),
+    View(ViewCommand),
     /// Release a lock by force. Needs a running console.
     Release {
         /// The lock, or the znode of its holder.
@@ -44,7 +44,7 @@ pub(crate) enum Command {
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum View {
+pub(crate) enum ViewCommand {
     /// List the locks with their holders.
     Locks(ViewFlags),
     /// List the queues.
@@ -153,13 +153,15 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Requeue { path, flags } => return actions::requeue(&path, &flags).await,
     };
     let (flags, is_past) = match &view {
-        View::Locks(flags) | View::Queues(flags) | View::Findings { flags, .. } => (flags, false),
-        View::Tree { root: znode, .. } | View::Get(znode) => (&znode.flags, false),
-        View::Who { lock, at } => (&lock.flags, at.is_some()),
-        View::History { lock, .. } => (&lock.flags, true),
+        ViewCommand::Locks(flags) | ViewCommand::Queues(flags) | ViewCommand::Findings { flags, .. } => {
+            (flags, false)
+        }
+        ViewCommand::Tree { root: znode, .. } | ViewCommand::Get(znode) => (&znode.flags, false),
+        ViewCommand::Who { lock, at } => (&lock.flags, at.is_some()),
+        ViewCommand::History { lock, .. } => (&lock.flags, true),
     };
     let client = Client::connect(&flags.connection, is_past).await?;
-    if client.is_direct() && matches!(view, View::Findings { .. }) && !flags.watch {
+    if client.is_direct() && matches!(view, ViewCommand::Findings { .. }) && !flags.watch {
         eprintln!("Queues that do not move are found only with a running console or with --watch.");
     }
     tokio::select! {
@@ -168,10 +170,10 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     }
 }
 
-async fn show(client: &Client, view: &View, flags: &ViewFlags, is_past: bool) -> Result<(), Failure> {
+async fn show(client: &Client, view: &ViewCommand, flags: &ViewFlags, is_past: bool) -> Result<(), Failure> {
     const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
     let mut shown = None;
-    let is_check = matches!(view, View::Findings { fail_on: Some(_), .. });
+    let is_check = matches!(view, ViewCommand::Findings { fail_on: Some(_), .. });
     loop {
         let render = async {
             if !is_past {

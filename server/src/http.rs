@@ -153,13 +153,13 @@ pub fn router(app: App) -> Router {
         .method_not_allowed_fallback(method_not_allowed)
         .layer(RequestBodyLimitLayer::new(MAX_LOGIN_BYTES))
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT));
-    let machines =
+    let metrics =
         Router::new().route("/metrics", get(metrics::metrics)).layer(from_fn(middleware::require_principal));
     let base_path = app.config.listen.base_path.clone();
     let router = Router::new()
         .nest("/api/v1", api)
         .merge(open)
-        .merge(machines)
+        .merge(metrics)
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(health::readyz))
         .fallback(assets::asset)

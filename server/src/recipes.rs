@@ -171,26 +171,26 @@ mod tests {
         assert!(matches!(recipes.add(recipe("ours")), Err(ChangeError::Invalid(DeclaredError::NameTaken))));
         assert!(matches!(recipes.remove("ours"), Err(ChangeError::Configured)));
         assert!(matches!(recipes.remove("nobody"), Err(ChangeError::Unknown)));
-        let again = Recipes::open(folder.path(), configured()).unwrap();
-        assert_eq!(again.active(), [recipe("ours"), recipe("a"), recipe("b")]);
+        let reopened = Recipes::open(folder.path(), configured()).unwrap();
+        assert_eq!(reopened.active(), [recipe("ours"), recipe("a"), recipe("b")]);
         let elsewhere = |name: &str| Declaration { path: "/elsewhere/*".to_owned(), ..recipe(name) };
-        again.replace("a", elsewhere("a")).unwrap();
-        assert_eq!(again.active(), [recipe("ours"), elsewhere("a"), recipe("b")], "in its place");
-        again.replace("a", elsewhere("c")).unwrap();
-        assert_eq!(again.saved_names(), ["c", "b"], "under another name");
-        for (name, with, why) in
+        reopened.replace("a", elsewhere("a")).unwrap();
+        assert_eq!(reopened.active(), [recipe("ours"), elsewhere("a"), recipe("b")], "in its place");
+        reopened.replace("a", elsewhere("c")).unwrap();
+        assert_eq!(reopened.saved_names(), ["c", "b"], "under another name");
+        for (name, new_name, expected) in
             [("c", "b", "taken"), ("c", "ours", "taken"), ("a", "a", "unknown"), ("ours", "d", "configured")]
         {
-            let error = match again.replace(name, recipe(with)) {
+            let error = match reopened.replace(name, recipe(new_name)) {
                 Err(ChangeError::Invalid(DeclaredError::NameTaken)) => "taken",
                 Err(ChangeError::Unknown) => "unknown",
                 Err(ChangeError::Configured) => "configured",
-                other => panic!("{name} with {with}: {other:?}"),
+                other => panic!("{name} with {new_name}: {other:?}"),
             };
-            assert_eq!(error, why, "{name} with {with}");
+            assert_eq!(error, expected, "{name} with {new_name}");
         }
-        again.remove("c").unwrap();
-        assert_eq!(again.saved_names(), ["b"]);
+        reopened.remove("c").unwrap();
+        assert_eq!(reopened.saved_names(), ["b"]);
         assert_eq!(Recipes::open(folder.path(), configured()).unwrap().saved_names(), ["b"]);
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1, "nothing is left beside the file");
     }

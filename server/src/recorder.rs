@@ -30,7 +30,7 @@ use zooscope_protocol::history::{RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timestamp, ZnodePath};
 
 use self::periods::{Periods, RecordedFile, folder_bytes, remove_files};
-use self::writer::Writer;
+use self::writer::RecordingThread;
 use crate::clock::{self, ClockReading};
 use crate::config::{self, Config};
 use crate::mirror::Mirror;
@@ -44,7 +44,7 @@ pub use reader::Direction;
 pub use timeline::LockRecords;
 
 /// Revisions that wait to be recorded. If there are more, they are dropped and leave a gap.
-const MAX_QUEUED: usize = 1_024;
+const MAX_QUEUED_REVISIONS: usize = 1_024;
 const MAX_READERS: usize = 2;
 
 /// The recording of one cluster.
@@ -55,8 +55,8 @@ pub struct Recorder {
     started: ClockReading,
     periods: Mutex<Periods>,
     readers: Arc<Semaphore>,
-    /// The moments that were last read.
-    moments: Mutex<VecDeque<Arc<Revision>>>,
+    /// The most recently read revisions.
+    cache: Mutex<VecDeque<Arc<Revision>>>,
 }
 
 impl Recorder {
@@ -81,13 +81,18 @@ impl Recorder {
             limits: config.history,
             started: ClockReading::now(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
-            moments: Mutex::default(),
+            cache: Mutex::default(),
         });
         if config.history.keep_days > 0 {
-            let (sender, revisions) = sync_channel(MAX_QUEUED);
+            let (sender, revisions) = sync_channel(MAX_QUEUED_REVISIONS);
             let masks = config.audit.masks.clone();
-            let writer =
-                Writer::new(recorder.clone(), mirror.clone(), session_info.clone(), masks, revisions);
+            let writer = RecordingThread::new(
+                recorder.clone(),
+                mirror.clone(),
+                session_info.clone(),
+                masks,
+                revisions,
+            );
             mirror.record_to(sender);
             let stop = stop.clone();
             tasks.spawn_blocking(move || writer.run(&stop));
@@ -110,7 +115,7 @@ impl Recorder {
     pub async fn revision_at(&self, at: Timestamp, newest: &Revision) -> Result<Arc<Revision>, Refusal> {
         const MAX_CACHED: usize = 4;
         let file = self.file_at(at).await?;
-        if let Some(cached) = self.moments.lock().iter().find(|revision| revision.at == at) {
+        if let Some(cached) = self.cache.lock().iter().find(|revision| revision.at == at) {
             return Ok(cached.clone());
         }
         let gap = self.gaps(at, Timestamp(at.0 + 1)).pop();
@@ -132,14 +137,14 @@ impl Recorder {
         });
         let revision = revision.await?;
         if is_final {
-            let mut moments = self.moments.lock();
-            moments.truncate(MAX_CACHED - 1);
-            moments.push_front(revision.clone());
+            let mut cache = self.cache.lock();
+            cache.truncate(MAX_CACHED - 1);
+            cache.push_front(revision.clone());
         }
         Ok(revision)
     }
 
-    /// The time of the nearest change of a lock. `is_visible` tells which znodes count.
+    /// The time of the nearest change of a lock. Hidden znodes are skipped.
     pub async fn nearest_change(
         &self,
         from: Timestamp,

@@ -1,7 +1,7 @@
-//! Finds out who is behind each session: its client's address, when it expires, and what it watches.
+//! Queries the servers for the client address, expiry and watches of each session.
 //!
-//! All servers are queried at once, but only while a page needs it and once a minute for the recorder, and at most every five seconds. Watches are queried only for the
-//! locks of open pages, for directories that may be locks, and before a lock is released by force.
+//! Sessions are queried at most every five seconds while a page needs them, and once a minute for the recorder. Watches are queried
+//! only for the locks of open pages, for directories that may be locks, and before a forced release.
 
 mod admin_server;
 mod demand;
@@ -77,12 +77,12 @@ pub struct SessionPoller {
 struct DueQueries {
     sessions: bool,
     locks: Vec<ZnodePath>,
-    /// Directories that may be locks, which their watches show.
+    /// Directories whose watches show whether they are locks.
     candidates: Vec<ZnodePath>,
 }
 
 impl SessionPoller {
-    /// Returns also the receiver of its reports.
+    /// Also returns the receiver of its reports.
     pub fn new(
         cluster: &Cluster,
         mirror: Mirror,
@@ -230,7 +230,7 @@ impl SessionPoller {
         self.publish(due.sessions, own);
     }
 
-    /// The console's own session, after a request. Its expiry shows what a server's clock says now.
+    /// The console's own session, after a request. Its expiry calibrates the servers' clocks.
     async fn own_session(&self) -> Option<OwnSession> {
         let session = self.mirror.session()?;
         timeout(OWN_SESSION_TIMEOUT, session.stat(&ZnodePath::root())).await.ok()?.ok()?;

@@ -68,10 +68,10 @@ mod tests {
     fn only_signed_in_users_have_a_stream_limit() {
         let streams = Streams::default();
         let mut ann = Principal::loopback([127, 0, 0, 1].into(), Role::Viewer);
-        let nobody = ann.clone();
+        let anonymous = ann.clone();
         ann.mode = AuthMode::Static;
         let _first = streams.acquire(&ann, 1).unwrap();
         assert!(streams.acquire(&ann, 1).is_none());
-        assert!(streams.acquire(&nobody, 0).is_some());
+        assert!(streams.acquire(&anonymous, 0).is_some());
     }
 }

@@ -13,7 +13,7 @@ use zooscope_protocol::view::FindingList;
 use zooscope_protocol::{Child, Lock, Member, Queue, Timestamp};
 
 use super::client::{Client, from_json};
-use super::{Failure, View, one_line};
+use super::{Failure, ViewCommand, one_line};
 
 pub(super) struct Output {
     pub(super) bytes: Vec<u8>,
@@ -21,14 +21,18 @@ pub(super) struct Output {
     pub(super) failure: Option<Failure>,
 }
 
-pub(super) async fn render(client: &Client, view: &View, as_json: bool) -> Result<Output, Failure> {
+pub(super) async fn render(client: &Client, view: &ViewCommand, as_json: bool) -> Result<Output, Failure> {
     let limit = zooscope_protocol::View::MAX_ROWS.to_string();
     let mut failure = None;
     let text = match view {
         // Pages in this order don't skip or repeat rows that change meanwhile.
-        View::Locks(_) => format(&client.get_all("locks", &[("sort", "path")]).await?, as_json, locks)?,
-        View::Queues(_) => format(&client.get_all("queues", &[("sort", "path")]).await?, as_json, queues)?,
-        View::Who { lock, at } => {
+        ViewCommand::Locks(_) => {
+            format(&client.get_all("locks", &[("sort", "path")]).await?, as_json, locks)?
+        }
+        ViewCommand::Queues(_) => {
+            format(&client.get_all("queues", &[("sort", "path")]).await?, as_json, queues)?
+        }
+        ViewCommand::Who { lock, at } => {
             let time = at.map(|at| at.to_string());
             let mut parameters = vec![("path", lock.path.as_str())];
             parameters.extend(time.as_deref().map(|time| ("at", time)));
@@ -38,21 +42,21 @@ pub(super) async fn render(client: &Client, view: &View, as_json: bool) -> Resul
             }
             format(&body, as_json, |body| who(&body, at.unwrap_or_else(clock::now)))?
         }
-        View::Tree { root, .. } if as_json => {
+        ViewCommand::Tree { root, .. } if as_json => {
             format!("{}\n", client.get_all("children", &[("path", root.path.as_str())]).await?)
         }
-        View::Tree { root, depth } => tree(client, root.path.as_str(), *depth).await?,
-        View::Get(znode) if as_json => {
+        ViewCommand::Tree { root, depth } => tree(client, root.path.as_str(), *depth).await?,
+        ViewCommand::Get(znode) if as_json => {
             format!("{}\n", client.get("node", &[("path", znode.path.as_str()), ("bytes", "1048576")]).await?)
         }
-        View::Get(znode) => {
+        ViewCommand::Get(znode) => {
             let data = client.get_bytes("node/data", &[("path", znode.path.as_str())]).await?;
             if !std::io::stdout().is_terminal() {
                 return Ok(Output { bytes: data.into(), failure });
             }
             String::from_utf8_lossy(&data).lines().map(|line| one_line(line) + "\n").collect()
         }
-        View::Findings { fail_on, .. } => {
+        ViewCommand::Findings { fail_on, .. } => {
             let list = client.get("findings", &[("limit", &limit)]).await?;
             let worst = from_json::<FindingList>(&list)?.rows.iter().map(|finding| finding.severity).max();
             if fail_on.is_some() && worst >= *fail_on {
@@ -61,7 +65,7 @@ pub(super) async fn render(client: &Client, view: &View, as_json: bool) -> Resul
             }
             format(&list, as_json, findings)?
         }
-        View::History { lock, since } => {
+        ViewCommand::History { lock, since } => {
             let since_ms = since.as_millis().try_into().unwrap_or(i64::MAX);
             let from = Timestamp(clock::now().0.saturating_sub(since_ms).max(0));
             let parameters = [("path", lock.path.as_str()), ("from", &from.to_string()), ("limit", &limit)];

@@ -24,7 +24,6 @@ pub(super) async fn list(State(app): State<App>, principal: Principal) -> Json<V
     Json(app.visible_clusters(&principal).map(body).collect())
 }
 
-/// `?after=&path=&limit=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct EventsQuery {
@@ -34,7 +33,6 @@ pub(super) struct EventsQuery {
     limit: Option<u32>,
 }
 
-/// The journal from a number on.
 pub(super) async fn events(
     cluster: VisibleCluster,
     Query(query): Query<EventsQuery>,
@@ -44,7 +42,7 @@ pub(super) async fn events(
     Ok(Json(cluster.events_after(query.after, within.as_ref(), limit)))
 }
 
-/// The stream, opened at one cluster's address. Its frames name the cluster that they are about, so one stream serves all.
+/// One stream serves all clusters, because each subscription names its cluster.
 pub(super) async fn stream(
     ClusterContext { app, principal, .. }: ClusterContext,
     Extension(streams): Extension<Arc<Streams>>,

@@ -38,7 +38,6 @@ const MAX_EXPORTS: usize = 4;
 /// Lines are sent as soon as they have this size.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// `?path=&acl=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ExportQuery {
@@ -57,9 +56,8 @@ struct Header<'a> {
     acl: bool,
 }
 
-/// The line of a znode.
 #[derive(Debug, Default, Serialize)]
-struct Line {
+struct ExportedZnode {
     path: ZnodePath,
     /// The data if it is UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -83,7 +81,7 @@ struct Line {
 
 /// The last line.
 #[derive(Debug, Serialize)]
-struct End {
+struct Trailer {
     znodes: u64,
     /// Of the lines of all znodes.
     sha256: String,
@@ -172,7 +170,7 @@ impl Export {
         let mut size = 0;
         while size < CHUNK_BYTES {
             let Some(path) = self.next.take() else {
-                let end = End { znodes: self.znodes, sha256: hex::encode(self.hash.finalize()) };
+                let end = Trailer { znodes: self.znodes, sha256: hex::encode(self.hash.finalize()) };
                 self.file.write_all(&json_line(&end))?;
                 return Ok((self.file.finish()?, None));
             };
@@ -186,11 +184,11 @@ impl Export {
         Ok((std::mem::take(self.file.get_mut()), Some(self)))
     }
 
-    async fn read_line(&self, path: ZnodePath) -> Result<Line, Error> {
+    async fn read_line(&self, path: ZnodePath) -> Result<ExportedZnode, Error> {
         let record = self.revision.record(&path).cloned().unwrap_or_default();
         let stat = record.stat;
         let (session, children_created) = (stat.owner(), stat.children_created());
-        let mut line = Line { path, session, children_created, ..Line::default() };
+        let mut line = ExportedZnode { path, session, children_created, ..ExportedZnode::default() };
         let is_complete = usize::try_from(stat.data_length).is_ok_and(|length| length == record.data.len());
         if !record.readable {
             let is_masked = !self.revision.visibility().can_see_data(&line.path);
@@ -199,8 +197,8 @@ impl Export {
             line.set_data(&record.data);
         } else {
             match self.cluster.read_data(&line.path).await {
-                Ok((data, now)) => {
-                    line.changed = (now.czxid, now.mzxid) != (stat.czxid, stat.mzxid);
+                Ok((data, current)) => {
+                    line.changed = (current.czxid, current.mzxid) != (stat.czxid, stat.mzxid);
                     line.set_data(&data);
                 }
                 Err(Error::NoNode) => line.changed = true,
@@ -210,8 +208,8 @@ impl Export {
         }
         if self.with_acls {
             match self.cluster.read_acl(&line.path).await {
-                Ok((acl, now)) => {
-                    line.changed |= (now.czxid, now.aversion) != (stat.czxid, stat.aversion);
+                Ok((acl, current)) => {
+                    line.changed |= (current.czxid, current.aversion) != (stat.czxid, stat.aversion);
                     line.acl = Some(acl);
                 }
                 Err(Error::NoNode) => line.changed = true,
@@ -223,7 +221,7 @@ impl Export {
     }
 }
 
-impl Line {
+impl ExportedZnode {
     fn set_data(&mut self, data: &[u8]) {
         match std::str::from_utf8(data) {
             Ok(text) => self.text = Some(text.to_owned()),

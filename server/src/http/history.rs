@@ -15,7 +15,6 @@ pub(super) async fn period(cluster: VisibleCluster) -> Json<RecordedPeriod> {
     Json(cluster.recorded_period())
 }
 
-/// `?at=&to=&path=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct StepQuery {
@@ -33,7 +32,6 @@ pub(super) async fn step(
     Ok(Json(HistoryStep { at: cluster.nearest_change(at, to, lock).await? }))
 }
 
-/// `?path=&from=&to=&limit=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TimelineQuery {

@@ -1,4 +1,4 @@
-//! Incidents, with what users did about them.
+//! Incidents and the related actions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,7 +29,6 @@ const MAX_ACTIONS: usize = 1_000;
 const ACTION_DELAY_MS: i64 = 10_000;
 const MAX_MUTE_MINUTES: u32 = 7 * 24 * 60;
 
-/// `?open=&path=&before=&limit=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct IncidentsQuery {
@@ -39,7 +38,6 @@ pub(super) struct IncidentsQuery {
     limit: Option<u32>,
 }
 
-/// `{id}`.
 #[derive(Debug, Deserialize)]
 pub(super) struct IncidentId {
     id: String,
@@ -99,10 +97,10 @@ pub(super) async fn mute(
         return Err(Problem::bad_request(detail));
     }
     let until = (minutes > 0).then(|| Timestamp(clock::now().0 + i64::from(minutes) * 60_000));
-    let what = format!("incident {number} ({}, {})", finding.code, finding.about);
+    let subject = format!("incident {number} ({}, {})", finding.code, finding.about);
     let detail = match until {
-        Some(until) => format!("mute {what} until {until:#}"),
-        None => format!("end the mute of {what}"),
+        Some(until) => format!("mute {subject} until {until:#}"),
+        None => format!("end the mute of {subject}"),
     };
     app.audit.record_cluster_event(principal, "mute", cluster, path, detail).await?;
     context.cluster.mute_incident(*number, until);
@@ -128,7 +126,7 @@ fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
     record.finding.about.path().into_iter().chain(&record.finding.members)
 }
 
-/// Adds what users did at the znodes of each incident while it was open.
+/// Adds the actions at the znodes of each incident while it was open.
 async fn with_actions(context: &ClusterContext, records: Vec<IncidentRecord>) -> Vec<Incident> {
     if records.is_empty() {
         return Vec::new();
@@ -202,14 +200,14 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
         text.push_str("None with this console.\n");
     }
     for Event { at, path, note, .. } in &incident.actions {
-        let place = path.as_ref().map(|path| format!(" ({path})")).unwrap_or_default();
-        let note = escape_markdown(&format!("{}{place}", note.as_deref().unwrap_or_default()));
+        let location = path.as_ref().map(|path| format!(" ({path})")).unwrap_or_default();
+        let note = escape_markdown(&format!("{}{location}", note.as_deref().unwrap_or_default()));
         text += &format!("- {at:#}: {note}\n");
     }
     text
 }
 
-/// Client names, reasons and paths are no markup.
+/// Client names, reasons and paths must not be rendered as markup.
 fn escape_markdown(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in escape_invisible(text).chars() {

@@ -16,7 +16,6 @@ use crate::clock;
 /// How many holders and waiters of each lock a list contains.
 const LISTED_MEMBERS: usize = 100;
 
-/// `?q=&sort=&limit=&after=&at=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(bound = "Sort: JsonSchema + Default")]
@@ -30,7 +29,6 @@ pub(super) struct ListQuery<Sort> {
     pub(super) at: Option<Timestamp>,
 }
 
-/// A page of locks.
 pub(super) async fn list(
     cluster: VisibleCluster,
     Query(query): Query<ListQuery<LockSort>>,
@@ -67,8 +65,9 @@ pub(super) fn page<'a>(
             let (key, path) = cursor.split_at(cursor.find('/').unwrap_or(0));
             let path = parse_path(path)?;
             let key: Vec<i64> = key.split(',').filter_map(|number| number.parse().ok()).collect();
-            let known = || positions.iter().find(|(_, its)| *its == path).map_or([0; 3], |(key, _)| *key);
-            let last = (key.try_into().unwrap_or_else(|_| known()), path);
+            let current_key =
+                || positions.iter().find(|(_, listed)| *listed == path).map_or([0; 3], |(key, _)| *key);
+            let last = (key.try_into().unwrap_or_else(|_| current_key()), path);
             positions.partition_point(|position| *position <= last)
         }
     };
@@ -80,7 +79,6 @@ pub(super) fn page<'a>(
     Ok((&positions[start..end], next))
 }
 
-/// `?path=&at=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct LockQuery {
@@ -108,7 +106,6 @@ pub(super) async fn get(
     }))
 }
 
-/// The sessions that wait for each other in a circle.
 pub(super) async fn deadlocks(
     cluster: VisibleCluster,
     Query(TimeQuery { at }): Query<TimeQuery>,

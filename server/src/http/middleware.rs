@@ -49,9 +49,9 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
     }
     let headers = request.headers();
     let address = authenticator.client_address(headers, peer);
-    let principal = authenticator
-        .authenticate(headers, peer)
-        .and_then(|known| known.ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "sign in first")));
+    let principal = authenticator.authenticate(headers, peer).and_then(|principal| {
+        principal.ok_or_else(|| Refusal::new(RefusalCode::NotSignedIn, "sign in first"))
+    });
     request.extensions_mut().insert(RequestIdentity { address, principal });
     next.run(request).await
 }
@@ -102,16 +102,16 @@ pub(super) async fn check_origin(State(app): State<App>, request: Request, next:
 fn check_request(allowed_hosts: Option<&[String]>, uses_tls: bool, request: &Request) -> Result<(), Problem> {
     let headers = request.headers();
     let foreign = |detail: &str| Err(Problem::new(RefusalCode::ForeignRequest, detail));
-    let no_host = |detail: &str| Err(Problem::new(RefusalCode::ForeignHost, detail));
+    let foreign_host = |detail: &str| Err(Problem::new(RefusalCode::ForeignHost, detail));
     let Some(host) = single_header(headers, header::HOST) else {
-        return no_host("the request must have one Host header");
+        return foreign_host("the request must have one Host header");
     };
     // The request line may name a host, too. A proxy might check one while this console uses the other.
     if request.uri().authority().is_some_and(|authority| !authority.as_str().eq_ignore_ascii_case(host)) {
-        return no_host("the request names two different hosts");
+        return foreign_host("the request names two different hosts");
     }
     if allowed_hosts.is_some_and(|allowed| !is_own_host(allowed, host)) {
-        return no_host("unknown Host; add it to `allowed_hosts` in the configuration");
+        return foreign_host("unknown Host; add it to `allowed_hosts` in the configuration");
     }
     let is_own_origin = headers.contains_key(header::ORIGIN).then(|| {
         single_header(headers, header::ORIGIN).is_some_and(|origin| is_same_origin(origin, host, uses_tls))
@@ -257,7 +257,7 @@ mod tests {
                     let (own_site, own_origin) = ("same-origin", "http://localhost:9180");
                     let is_known = site.is_some() || origin.is_some();
                     let is_own = site.is_none_or(|site| site == own_site)
-                        && origin.is_none_or(|its| its == own_origin);
+                        && origin.is_none_or(|origin| origin == own_origin);
                     let expected = is_known && is_own && csrf == Some("1");
                     assert_eq!(accepts(method, &headers), expected, "{method} {headers:?}");
                 }

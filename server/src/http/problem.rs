@@ -39,7 +39,7 @@ impl Problem {
         self.refusal.code
     }
 
-    /// The action would have another plan by now, which the response contains.
+    /// The response contains the new plan.
     pub fn plan_changed(plan: Plan) -> Self {
         let detail = "the plan has changed since you reviewed it; review the new plan";
         Self { refusal: Refusal::new(RefusalCode::PlanChanged, detail), plan: Some(Box::new(plan)) }

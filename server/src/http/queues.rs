@@ -12,7 +12,6 @@ use super::extractors::{PathQuery, Query, VisibleCluster, parse_limit, parse_pat
 use super::locks::{ListQuery, page};
 use crate::clock;
 
-/// A page of queues.
 pub(super) async fn list(
     cluster: VisibleCluster,
     Query(query): Query<ListQuery<QueueSort>>,
@@ -42,7 +41,6 @@ pub(super) async fn get(
     Ok(Json(QueueBody { because, ..QueueBody::at(queue, clock::now()) }))
 }
 
-/// `?path=&after=&limit=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ItemsQuery {
@@ -61,13 +59,13 @@ pub(super) async fn items(
     let revision = cluster.revision();
     let queue = revision.queue(&path).ok_or_else(|| no_queue(&path))?;
     let mut items = revision.items_after(&path, query.after.as_deref(), limit + 1);
-    let more = items.len() > limit;
+    let has_more = items.len() > limit;
     items.truncate(limit);
     let now = clock::now();
     Ok(Json(Page {
         revision: revision.id(),
         total: u64::from(queue.depth),
-        next: items.last().filter(|_| more).map(|item| item.name.clone()),
+        next: items.last().filter(|_| has_more).map(|item| item.name.clone()),
         items: items.into_iter().map(|item| item.with_age(now)).collect(),
     }))
 }

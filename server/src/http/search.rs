@@ -15,11 +15,10 @@ use super::extractors::{Query, parse_limit, parse_path};
 use crate::app::ClusterContext;
 
 const MAX_QUERY_BYTES: usize = 1024;
-const SEARCH_TIME: Duration = Duration::from_millis(250);
+const MAX_SEARCH_TIME: Duration = Duration::from_millis(250);
 const MAX_SEARCHES: usize = 4;
 const MAX_SEARCHES_PER_USER: usize = 2;
 
-/// `?q=&all_data=&after=&limit=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SearchParameters {
@@ -58,8 +57,8 @@ pub(super) async fn search(
             read.ok().map(|(data, _)| data)
         };
         let revision = cluster.revision();
-        let end = Instant::now() + SEARCH_TIME;
-        Ok(Json(revision.search(&query, after.as_ref(), limit, || Instant::now() >= end, read_data)))
+        let deadline = Instant::now() + MAX_SEARCH_TIME;
+        Ok(Json(revision.search(&query, after.as_ref(), limit, || Instant::now() >= deadline, read_data)))
     });
     search.await.map_err(|error| Problem::log("a search crashed", &error))?
 }

@@ -1,6 +1,6 @@
-//! Accepts connections, with limits on what clients can cost before they send a request.
+//! Accepts connections, and limits the resources that clients use before they send a request.
 //!
-//! It speaks HTTP/1.1 only: HTTP/2 would save little here, and gives clients more ways to cost the server.
+//! It speaks HTTP/1.1 only: HTTP/2 would save little here, and has more ways to exhaust the server.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ const MAX_HEADERS: usize = 100;
 /// The kernel closes a connection whose client receives nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How much the kernel buffers beyond what the client is ready to receive.
-const MAX_UNSENT: u32 = 128 * 1024;
+const MAX_UNSENT_BYTES: u32 = 128 * 1024;
 const TOO_MANY_CONNECTIONS: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 5\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 /// Accepting fails while the process has no free file descriptors.
@@ -145,7 +145,7 @@ impl ConnectionLimits {
 fn limit_stalls(listener: &TcpListener) -> std::io::Result<()> {
     let socket = socket2::SockRef::from(listener);
     socket.set_tcp_user_timeout(Some(STALL_TIMEOUT))?;
-    socket.set_tcp_notsent_lowat(MAX_UNSENT)
+    socket.set_tcp_notsent_lowat(MAX_UNSENT_BYTES)
 }
 
 /// Raises the number of files that the process may open, often 1,024 by default, as each connection is one of them.

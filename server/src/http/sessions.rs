@@ -12,7 +12,6 @@ use super::Problem;
 use super::extractors::{Query, TimeQuery, VisibleCluster, parse_limit};
 use crate::clock;
 
-/// `?q=&limit=&at=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ListQuery {
@@ -36,7 +35,6 @@ pub(super) async fn list(
     Ok(Json(sessions.into_iter().map(|session| ClientSessionBody::at(session, now)).collect()))
 }
 
-/// `?session=&at=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SessionQuery {
@@ -44,7 +42,7 @@ pub(super) struct SessionQuery {
     at: Option<Timestamp>,
 }
 
-/// One session with everything that ends with it.
+/// One session with its locks and ephemeral znodes.
 pub(super) async fn get(
     cluster: VisibleCluster,
     Query(SessionQuery { session, at }): Query<SessionQuery>,
@@ -81,7 +79,6 @@ pub(super) async fn waits(
     }))
 }
 
-/// `?code=&limit=&at=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FindingsQuery {

@@ -20,7 +20,6 @@ const DEFAULT_DATA_BYTES: usize = 256 * 1024;
 const MAX_DATA_BYTES: usize = 1024 * 1024;
 const MAX_VALUES: usize = 1_000;
 
-/// `?path=&bytes=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NodeQuery {
@@ -106,7 +105,6 @@ async fn read_node(cluster: &VisibleCluster, path: &ZnodePath) -> Result<Node, P
     })
 }
 
-/// `?path=&q=&sort=&values=&after=&limit=`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ChildrenQuery {
@@ -121,7 +119,6 @@ pub(super) struct ChildrenQuery {
     limit: Option<u32>,
 }
 
-/// A page of children.
 pub(super) async fn children(
     cluster: VisibleCluster,
     Query(query): Query<ChildrenQuery>,

@@ -1,4 +1,4 @@
-//! Keeps the tree in step with ZooKeeper: connects, scans, follows the changes, and starts again after an interruption.
+//! Keeps the tree in sync with ZooKeeper: connects, scans, follows the changes, and starts again after an interruption.
 //!
 //! Events that happen while the connection is lost are never delivered (ZOOKEEPER-4698). So each interruption ends in a new session,
 //! a new scan, and an entry in the journal that says that events are missing.
@@ -18,15 +18,15 @@ use zooscope_model::{PutResult, Record, SessionReport};
 use zooscope_protocol::{ClusterStatus, EventKind, ZnodePath};
 
 use super::reader::{DirtyPaths, Reader, scan};
-use super::throttle::Limits;
+use super::throttle::ReadLimits;
 use super::{Mirror, Writer};
 use crate::clock;
 use crate::config::Cluster;
 use crate::telemetry::error_chain;
 use crate::zookeeper::{ConnectionState, Error, Session, Watch, WatchEvent, server_version};
 
-/// The shortest and the longest pause between two attempts to connect.
-const RECONNECT_PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
+const MIN_RECONNECT_PAUSE: Duration = Duration::from_millis(250);
+const MAX_RECONNECT_PAUSE: Duration = Duration::from_secs(2);
 /// The pause before the next attempt with a server that is too old.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(10);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a cluster that stays disconnected is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The most paths that are read again at once.
+/// The maximum number of paths that are read again at once.
 const MAX_PATHS_AT_ONCE: usize = 2_000;
 const MAX_LISTINGS_PER_SECOND: usize = 20;
 /// How often denied znodes are read again: there is no event for a change of an ACL.
@@ -139,7 +139,7 @@ impl Follower {
         self.writer.set_reader(None);
         let options = self.cluster.mirror_access.clone();
         let session = Session::open(&options, self.cluster.session_timeout).await?;
-        let reader = Arc::new(Reader::new(session.clone(), Limits::new(&self.cluster)));
+        let reader = Arc::new(Reader::new(session.clone(), ReadLimits::new(&self.cluster)));
         let version = server_version(&options.connect).await;
         if session.stat(&ZnodePath::root()).await?.is_none() {
             return Err(ConnectError::NoChroot);
@@ -344,7 +344,7 @@ impl Follower {
         self.writer.set_status(self.disconnected_status(), Some(why));
         if matches!(connection, ConnectionState::Connected | ConnectionState::ReadOnly) {
             // The server refused a request, and may do so again.
-            tokio::time::sleep(RECONNECT_PAUSES.0).await;
+            tokio::time::sleep(MIN_RECONNECT_PAUSE).await;
         }
         State::Connect { attempt: 0 }
     }
@@ -401,8 +401,8 @@ fn spawn_watch_task(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) -> Ab
                     dirty.mark(path);
                 }
                 // Events are lost while disconnected.
-                WatchEvent::Connection => dirty.set_incomplete(),
-                WatchEvent::Unreadable(path) => {
+                WatchEvent::ConnectionChanged => dirty.set_incomplete(),
+                WatchEvent::InvalidPath(path) => {
                     tracing::warn!(path, "ignored an event with an invalid path");
                 }
                 WatchEvent::Ended => return dirty.set_incomplete(),
@@ -459,9 +459,9 @@ fn connected_status(session: &Session) -> ClusterStatus {
 
 /// Doubles with each attempt. The jitter keeps several consoles from connecting at the same moment.
 fn reconnect_pause(attempt: u32) -> Duration {
-    let doubled = RECONNECT_PAUSES.0.saturating_mul(2_u32.saturating_pow(attempt));
+    let doubled = MIN_RECONNECT_PAUSE.saturating_mul(2_u32.saturating_pow(attempt));
     let jitter = 0.75 + (clock::now().0 & 0xff) as f64 / 512.0;
-    doubled.min(RECONNECT_PAUSES.1).mul_f64(jitter)
+    doubled.min(MAX_RECONNECT_PAUSE).mul_f64(jitter)
 }
 
 #[cfg(test)]

@@ -11,12 +11,12 @@ use tokio::sync::{Notify, Semaphore, watch};
 use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot};
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
 
-use super::throttle::{Limits, MAX_REQUESTS_IN_FLIGHT, Throttle};
+use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
 use crate::zookeeper::{Error, Read, ReadResult, Session};
 
-/// The most reads in one batch.
+/// The maximum number of reads in one batch.
 const MAX_READS: usize = 1_000;
-/// The most bytes of paths in one batch. ZooKeeper closes the connection if a request is larger than 1 MiB.
+/// The maximum number of bytes of paths in one batch. ZooKeeper closes the connection if a request is larger than 1 MiB.
 const MAX_REQUEST_BYTES: usize = 256 * 1024;
 /// The expected length of a child's name: a sequential name with a GUID.
 const NAME_BYTES: usize = 56;
@@ -34,7 +34,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(session: Session, limits: Limits) -> Self {
+    pub(super) fn new(session: Session, limits: ReadLimits) -> Self {
         Self {
             session,
             dirty: DirtyPaths::default(),
@@ -75,12 +75,12 @@ impl Reader {
             let sent = Instant::now();
             // If the probe fails, the read that follows fails too and is reported.
             if self.session.stat(&ZnodePath::root()).await.is_ok() {
-                self.throttle.lock().probed(sent.elapsed());
+                self.throttle.lock().record_probe(sent.elapsed());
             }
         }
         let sent = Instant::now();
         let answer = request.await?;
-        self.throttle.lock().answered(sent, Instant::now(), size(&answer));
+        self.throttle.lock().record_answer(sent, Instant::now(), size(&answer));
         Ok(answer)
     }
 
@@ -127,7 +127,7 @@ impl Reader {
     async fn detect_other_clients(&self) {
         if self.throttle.lock().needs_count(Instant::now()) {
             let count = self.session.count_other_requests().await;
-            self.throttle.lock().counted(Instant::now(), count);
+            self.throttle.lock().record_count(Instant::now(), count);
         }
     }
 

@@ -19,12 +19,12 @@ use crate::zookeeper::{Error, Session};
 /// Reads the mirror of one cluster.
 #[derive(Debug, Clone)]
 pub struct Mirror {
-    shared: Arc<Shared>,
+    state: Arc<MirrorState>,
     revisions: watch::Receiver<Arc<Revision>>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct MirrorState {
     revisions: watch::Sender<Arc<Revision>>,
     recorder: OnceLock<SyncSender<Arc<Revision>>>,
     /// Held while the next revision is made from the newest one. Readers don't wait for it.
@@ -79,7 +79,7 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
     let first = Revision::first(info, now).with_thresholds(thresholds);
     let (tree, info) = (first.tree.clone(), first.info.clone());
     let (sender, revisions) = watch::channel(Arc::new(first));
-    let shared = Shared {
+    let state = MirrorState {
         revisions: sender,
         recorder: OnceLock::new(),
         publishing: Mutex::default(),
@@ -89,7 +89,7 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
         last_answer: Mutex::default(),
         scan_duration: Mutex::default(),
     };
-    let mirror = Mirror { shared: Arc::new(shared), revisions };
+    let mirror = Mirror { state: Arc::new(state), revisions };
     (Writer { mirror: mirror.clone(), tree, packing: PackingPolicy::default(), info }, mirror)
 }
 
@@ -110,12 +110,12 @@ impl Mirror {
     }
 
     pub fn journal(&self) -> &Journal {
-        &self.shared.journal
+        &self.state.journal
     }
 
     /// The earlier values of changed znodes.
     pub fn values(&self) -> &ValueHistory {
-        &self.shared.values
+        &self.state.values
     }
 
     /// The follower's session while it is connected.
@@ -125,7 +125,7 @@ impl Mirror {
 
     /// Reads from ZooKeeper no faster than the cluster's limits allow. `None` while there is no session.
     pub(crate) fn reader(&self) -> Option<Arc<Reader>> {
-        self.shared.reader.lock().clone()
+        self.state.reader.lock().clone()
     }
 
     pub fn stats(&self) -> MirrorStats {
@@ -135,8 +135,8 @@ impl Mirror {
             znodes: revision.tree.len(),
             is_connected: self.session().is_some(),
             is_live: revision.info.status.allows_actions(),
-            stale_ms: self.shared.last_answer.lock().map(|at| at.millis_until(clock::now())),
-            scan_ms: self.shared.scan_duration.lock().map(|duration| duration.as_millis() as u64),
+            stale_ms: self.state.last_answer.lock().map(|at| at.millis_until(clock::now())),
+            scan_ms: self.state.scan_duration.lock().map(|duration| duration.as_millis() as u64),
         }
     }
 
@@ -145,11 +145,11 @@ impl Mirror {
     }
 
     pub(super) fn record_answer(&self) {
-        *self.shared.last_answer.lock() = Some(clock::now());
+        *self.state.last_answer.lock() = Some(clock::now());
     }
 
     pub(super) fn record_scan(&self, duration: Duration) {
-        *self.shared.scan_duration.lock() = Some(duration);
+        *self.state.scan_duration.lock() = Some(duration);
     }
 
     /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL.
@@ -188,16 +188,16 @@ impl Mirror {
 
     /// Sends each new revision to a recorder. One that is too slow misses some.
     pub fn record_to(&self, recorder: SyncSender<Arc<Revision>>) {
-        self.shared.recorder.set(recorder).ok();
+        self.state.recorder.set(recorder).ok();
     }
 
     /// Makes the next revision from the newest one, unless `next` returns `None`. Returns the newest revision.
     fn publish(&self, next: impl FnOnce(&Revision) -> Option<Revision>) -> Arc<Revision> {
-        let _publishing = self.shared.publishing.lock();
+        let _publishing = self.state.publishing.lock();
         let newest = self.current();
         let Some(next) = next(&newest).map(Arc::new) else { return newest };
-        self.shared.revisions.send_replace(next.clone());
-        if let Some(recorder) = self.shared.recorder.get() {
+        self.state.revisions.send_replace(next.clone());
+        if let Some(recorder) = self.state.recorder.get() {
             recorder.try_send(next.clone()).ok();
         }
         next
@@ -236,7 +236,7 @@ impl Writer {
 
     pub(super) fn set_reader(&mut self, reader: Option<Arc<Reader>>) {
         self.info.session = reader.as_ref().map(|reader| reader.session.id());
-        *self.mirror.shared.reader.lock() = reader;
+        *self.mirror.state.reader.lock() = reader;
     }
 
     /// Publishes the tree and the status as the next revision.
@@ -248,7 +248,7 @@ impl Writer {
         let before = self.mirror.current();
         // The first scan replaces no values, and its difference would list every znode.
         if before.info.status != ClusterStatus::Scanning {
-            self.mirror.shared.values.record(&before.tree, &tree);
+            self.mirror.state.values.record(&before.tree, &tree);
         }
         let published = self.mirror.publish(|newest| Some(newest.next(tree, info, clock::now())));
         self.info.znodes = published.info.znodes;
@@ -318,7 +318,7 @@ mod tests {
             writer.info.status = status;
             writer.publish();
         }
-        let versions: Vec<_> = mirror.values().of(&path).iter().map(|value| value.stat.version).collect();
+        let versions: Vec<_> = mirror.values().get(&path).iter().map(|value| value.stat.version).collect();
         assert_eq!(versions, [1], "the scan replaced version 0");
     }
 

@@ -15,33 +15,31 @@ pub(super) const MAX_REQUESTS_IN_FLIGHT: usize = 4;
 /// server worked for us, and so how long the request of another client may have waited.
 #[derive(Debug)]
 pub(super) struct Throttle {
-    limits: Limits,
+    limits: ReadLimits,
     /// The latency of the fastest probe.
     idle_latency: Option<Duration>,
     /// How busy other clients keep the server: 0 is idle, 1 is so busy that the configured rates apply.
     load: f64,
     /// When the next request may be sent; `None` before the first answer.
     due: Option<Instant>,
-    /// Bytes read since the last probe.
-    unprobed: usize,
+    bytes_since_probe: usize,
     /// When to count the requests of other clients next.
     count_due: Option<Instant>,
-    /// The last count and its time.
-    counted: Option<(Instant, i64)>,
+    last_count: Option<(Instant, i64)>,
     /// Whether other clients send hardly any requests.
     is_only_client: bool,
 }
 
 /// The configured rates.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
+pub(super) struct ReadLimits {
     requests_per_second: f64,
     bytes_per_second: f64,
     /// Whether an idle server may be read faster than that.
     adaptive: bool,
 }
 
-impl Limits {
+impl ReadLimits {
     /// The smallest and the largest size of a batch's answer. Smaller ones cost more round trips, larger ones delay each other.
     const BATCH_BYTES: (usize, usize) = (16 * 1024, 512 * 1024);
     /// The smallest size if the rates adapt. A server needs about a quarter of a millisecond for it, so other clients wait no longer.
@@ -81,10 +79,11 @@ impl Throttle {
     const PAUSE_FACTOR: f64 = 1.5;
     /// How much a slow probe adds to the load, and how much a fast one takes away. Up to a quarter of the probes may be slow without
     /// an effect, so a garbage collection now and then doesn't matter.
-    const LOAD_STEPS: (f64, f64) = (0.3, 0.1);
-    /// A probe is slow if it takes more than this many times as long as the fastest one, and this much more.
-    const SLOW_PROBE: (f64, Duration) = (2.0, Duration::from_micros(200));
-    /// How many bytes are read between two probes.
+    const LOAD_INCREASE: f64 = 0.3;
+    const LOAD_DECREASE: f64 = 0.1;
+    /// A probe is slow if it takes longer than the fastest one times this factor, plus the margin.
+    const SLOW_PROBE_FACTOR: f64 = 2.0;
+    const SLOW_PROBE_MARGIN: Duration = Duration::from_micros(200);
     const BYTES_BETWEEN_PROBES: usize = 1024 * 1024;
     /// How many requests may be sent without pauses after an idle time.
     const BURST_REQUESTS: f64 = 4.0;
@@ -93,22 +92,22 @@ impl Throttle {
     /// With fewer requests of other clients per second, the limits don't apply. A thousand idle sessions send as many heartbeats.
     const MAX_OTHER_REQUESTS: f64 = 100.0;
 
-    pub(super) fn new(limits: Limits) -> Self {
+    pub(super) fn new(limits: ReadLimits) -> Self {
         Self {
             limits,
             idle_latency: None,
             load: 0.0,
             due: None,
-            unprobed: 0,
+            bytes_since_probe: 0,
             count_due: limits.adaptive.then(Instant::now),
-            counted: None,
+            last_count: None,
             is_only_client: false,
         }
     }
 
     /// The limits that apply now.
-    pub(super) fn limits(&self) -> Limits {
-        if self.is_only_client { Limits::NONE } else { self.limits }
+    pub(super) fn limits(&self) -> ReadLimits {
+        if self.is_only_client { ReadLimits::NONE } else { self.limits }
     }
 
     /// When the next request may be sent; `None` if immediately.
@@ -118,16 +117,16 @@ impl Throttle {
 
     /// Whether to send a probe before the next read.
     pub(super) fn needs_probe(&self) -> bool {
-        self.limits().adaptive && (self.idle_latency.is_none() || self.unprobed >= Self::BYTES_BETWEEN_PROBES)
+        self.limits().adaptive
+            && (self.idle_latency.is_none() || self.bytes_since_probe >= Self::BYTES_BETWEEN_PROBES)
     }
 
-    /// Learns from the latency of a probe.
-    pub(super) fn probed(&mut self, latency: Duration) {
-        self.unprobed = 0;
+    pub(super) fn record_probe(&mut self, latency: Duration) {
+        self.bytes_since_probe = 0;
         let idle = self.idle_latency.map_or(latency, |idle| idle.min(latency));
         self.idle_latency = Some(idle);
-        let is_slow = latency > idle.mul_f64(Self::SLOW_PROBE.0) + Self::SLOW_PROBE.1;
-        let step = if is_slow { Self::LOAD_STEPS.0 } else { -Self::LOAD_STEPS.1 };
+        let is_slow = latency > idle.mul_f64(Self::SLOW_PROBE_FACTOR) + Self::SLOW_PROBE_MARGIN;
+        let step = if is_slow { Self::LOAD_INCREASE } else { -Self::LOAD_DECREASE };
         self.load = (self.load + step).clamp(0.0, 1.0);
     }
 
@@ -136,13 +135,13 @@ impl Throttle {
         self.count_due.is_some_and(|due| due <= now)
     }
 
-    /// Learns from the count; `None` if it is unknown.
-    pub(super) fn counted(&mut self, now: Instant, count: Option<i64>) {
+    /// `count` is `None` if the server did not report it.
+    pub(super) fn record_count(&mut self, now: Instant, count: Option<i64>) {
         let Some(count) = count else { return self.stop_counting() };
         let (min, max) = Self::COUNT_INTERVALS;
-        let doubled = self.counted.map_or(min, |(at, _)| now.saturating_duration_since(at) * 2);
+        let doubled = self.last_count.map_or(min, |(at, _)| now.saturating_duration_since(at) * 2);
         self.count_due = Some(now + doubled.clamp(min, max));
-        self.is_only_client = self.counted.replace((now, count)).is_some_and(|(at, before)| {
+        self.is_only_client = self.last_count.replace((now, count)).is_some_and(|(at, before)| {
             let seconds = now.saturating_duration_since(at).as_secs_f64();
             (count.wrapping_sub(before) as f64) < Self::MAX_OTHER_REQUESTS * seconds
         });
@@ -153,10 +152,9 @@ impl Throttle {
         (self.count_due, self.is_only_client) = (None, false);
     }
 
-    /// Accounts for an answer of this size.
-    pub(super) fn answered(&mut self, sent: Instant, now: Instant, bytes: usize) {
-        self.unprobed = self.unprobed.saturating_add(bytes);
-        let Limits { requests_per_second, bytes_per_second, adaptive } = self.limits();
+    pub(super) fn record_answer(&mut self, sent: Instant, now: Instant, bytes: usize) {
+        self.bytes_since_probe = self.bytes_since_probe.saturating_add(bytes);
+        let ReadLimits { requests_per_second, bytes_per_second, adaptive } = self.limits();
         let interval = 1.0 / requests_per_second;
         let mut spacing = interval.max(bytes as f64 / bytes_per_second);
         if let Some(idle) = self.idle_latency.filter(|_| adaptive) {
@@ -174,17 +172,17 @@ impl Throttle {
 mod tests {
     use super::*;
 
-    const LIMITS: Limits =
-        Limits { requests_per_second: 500.0, bytes_per_second: 16.0 * 1024.0 * 1024.0, adaptive: true };
+    const LIMITS: ReadLimits =
+        ReadLimits { requests_per_second: 500.0, bytes_per_second: 16.0 * 1024.0 * 1024.0, adaptive: true };
     const BATCH_BYTES: usize = 128 * 1024;
 
     /// A simulated server that answers within 200 µs and needs 1 ms for 128 KiB.
-    struct Server {
+    struct SimulatedServer {
         now: Instant,
         requests: u32,
     }
 
-    impl Server {
+    impl SimulatedServer {
         fn new() -> Self {
             Self { now: Instant::now(), requests: 0 }
         }
@@ -197,11 +195,11 @@ mod tests {
                 self.now = throttle.due().map_or(self.now, |due| due.max(self.now));
                 if throttle.needs_probe() {
                     let latency = self.answer(0, &queue);
-                    throttle.probed(latency);
+                    throttle.record_probe(latency);
                 }
                 let sent = self.now;
                 self.answer(BATCH_BYTES, &queue);
-                throttle.answered(sent, self.now, BATCH_BYTES);
+                throttle.record_answer(sent, self.now, BATCH_BYTES);
                 read += BATCH_BYTES;
             }
             read as f64 / (self.now - start).as_secs_f64() / LIMITS.bytes_per_second
@@ -222,14 +220,14 @@ mod tests {
 
     /// One in four requests doesn't have to wait.
     fn busy(request: u32) -> Duration {
-        Duration::from_micros(700) * (mixed(request) % 4)
+        Duration::from_micros(700) * (hash(request) % 4)
     }
 
     fn garbage_collections(request: u32) -> Duration {
-        if mixed(request).is_multiple_of(10) { Duration::from_millis(3) } else { Duration::ZERO }
+        if hash(request).is_multiple_of(10) { Duration::from_millis(3) } else { Duration::ZERO }
     }
 
-    fn mixed(request: u32) -> u32 {
+    fn hash(request: u32) -> u32 {
         request.wrapping_mul(0x9e37_79b9) >> 20
     }
 
@@ -237,14 +235,14 @@ mod tests {
 
     #[test]
     fn idle_server_is_read_faster_than_configured() {
-        let rate = Server::new().read(&mut Throttle::new(LIMITS), SECOND, idle);
+        let rate = SimulatedServer::new().read(&mut Throttle::new(LIMITS), SECOND, idle);
         // Without pauses it would be 6.7.
         assert!(rate > 2.5, "{rate}");
     }
 
     #[test]
     fn busy_server_is_read_at_the_configured_rate() {
-        let (mut server, mut throttle) = (Server::new(), Throttle::new(LIMITS));
+        let (mut server, mut throttle) = (SimulatedServer::new(), Throttle::new(LIMITS));
         server.read(&mut throttle, SECOND, busy);
         let rate = server.read(&mut throttle, SECOND * 10, busy);
         assert!((0.9..1.3).contains(&rate), "{rate}");
@@ -252,7 +250,7 @@ mod tests {
 
     #[test]
     fn throttle_follows_changes_of_the_load() {
-        let (mut server, mut throttle) = (Server::new(), Throttle::new(LIMITS));
+        let (mut server, mut throttle) = (SimulatedServer::new(), Throttle::new(LIMITS));
         server.read(&mut throttle, SECOND, idle);
         server.read(&mut throttle, SECOND / 5, busy);
         let rate = server.read(&mut throttle, SECOND, busy);
@@ -264,15 +262,15 @@ mod tests {
 
     #[test]
     fn rare_slow_answers_do_not_matter() {
-        let (mut server, mut throttle) = (Server::new(), Throttle::new(LIMITS));
+        let (mut server, mut throttle) = (SimulatedServer::new(), Throttle::new(LIMITS));
         let rate = server.read(&mut throttle, SECOND, garbage_collections);
         assert!(rate > 1.8, "{rate}");
     }
 
     #[test]
     fn fixed_rate_is_never_exceeded() {
-        let limits = Limits { adaptive: false, ..LIMITS };
-        let rate = Server::new().read(&mut Throttle::new(limits), SECOND, idle);
+        let limits = ReadLimits { adaptive: false, ..LIMITS };
+        let rate = SimulatedServer::new().read(&mut Throttle::new(limits), SECOND, idle);
         assert!((0.95..1.02).contains(&rate), "{rate}");
     }
 
@@ -280,10 +278,10 @@ mod tests {
     fn scan_without_other_clients_is_unlimited() {
         let (start, mut throttle) = (Instant::now(), Throttle::new(LIMITS));
         let mut is_unlimited_after = |millis, count| {
-            throttle.counted(start + Duration::from_millis(millis), count);
+            throttle.record_count(start + Duration::from_millis(millis), count);
             throttle.limits().permits() == 1
         };
-        assert!(!is_unlimited_after(0, Some(1_000)), "one count tells nothing");
+        assert!(!is_unlimited_after(0, Some(1_000)), "a rate needs two counts");
         assert!(is_unlimited_after(100, Some(1_005)));
         assert!(!is_unlimited_after(350, Some(1_130)), "500 requests a second");
         assert!(is_unlimited_after(600, Some(1_128)), "own requests may be counted a little late");
@@ -295,7 +293,7 @@ mod tests {
     fn time_between_counts_doubles_up_to_a_limit() {
         let (mut now, mut throttle) = (Instant::now(), Throttle::new(LIMITS));
         for millis in [40, 80, 160, 250, 250] {
-            throttle.counted(now, Some(0));
+            throttle.record_count(now, Some(0));
             now += Duration::from_millis(millis);
             assert_eq!(throttle.count_due, Some(now));
         }
@@ -303,7 +301,7 @@ mod tests {
 
     #[test]
     fn limits_apply_at_once_when_other_clients_appear() {
-        let (mut server, mut throttle) = (Server::new(), Throttle::new(LIMITS));
+        let (mut server, mut throttle) = (SimulatedServer::new(), Throttle::new(LIMITS));
         server.read(&mut throttle, SECOND / 10, idle);
         throttle.is_only_client = true;
         let rate = server.read(&mut throttle, SECOND, idle);
@@ -316,7 +314,7 @@ mod tests {
     fn batch_size_follows_from_the_rates_within_bounds() {
         let batch_bytes = |requests_per_second, kib| {
             let bytes_per_second = f64::from(kib) * 1_024.0;
-            Limits { requests_per_second, bytes_per_second, adaptive: false }.batch_bytes()
+            ReadLimits { requests_per_second, bytes_per_second, adaptive: false }.batch_bytes()
         };
         assert_eq!(batch_bytes(500.0, 16_384), 33_554);
         assert_eq!(batch_bytes(500.0, 1), 16 * 1024);
@@ -326,10 +324,10 @@ mod tests {
     #[test]
     fn single_changes_are_read_at_once() {
         let (mut now, mut throttle) = (Instant::now(), Throttle::new(LIMITS));
-        throttle.probed(Duration::from_micros(200));
+        throttle.record_probe(Duration::from_micros(200));
         for _ in 0..100 {
             assert!(throttle.due().is_none_or(|due| due <= now) && !throttle.needs_probe());
-            throttle.answered(now, now + Duration::from_micros(300), 200);
+            throttle.record_answer(now, now + Duration::from_micros(300), 200);
             now += Duration::from_millis(3);
         }
     }

@@ -52,7 +52,7 @@ impl ValueHistory {
     }
 
     /// The earlier values of a znode, the newest first.
-    pub fn of(&self, path: &ZnodePath) -> Vec<Record> {
+    pub fn get(&self, path: &ZnodePath) -> Vec<Record> {
         let values = self.values.lock();
         values.by_path.get(path).map(|values| values.iter().rev().cloned().collect()).unwrap_or_default()
     }
@@ -87,37 +87,37 @@ mod tests {
         ZnodePath::parse(path).unwrap()
     }
 
-    fn with(tree: &Tree, at: &str, czxid: i64, version: i32, data: &[u8]) -> Tree {
+    fn with_znode(tree: &Tree, znode: &str, czxid: i64, version: i32, data: &[u8]) -> Tree {
         let mut tree = tree.clone();
         let stat = Stat { czxid: Zxid(czxid), version, ..Stat::default() };
-        tree.put(&path(at), Record { stat, data: data.into(), readable: true });
+        tree.put(&path(znode), Record { stat, data: data.into(), readable: true });
         tree
     }
 
-    fn versions(history: &ValueHistory, at: &str) -> Vec<i32> {
-        history.of(&path(at)).iter().map(|value| value.stat.version).collect()
+    fn versions(history: &ValueHistory, znode: &str) -> Vec<i32> {
+        history.get(&path(znode)).iter().map(|value| value.stat.version).collect()
     }
 
     #[test]
     fn only_replaced_data_is_recorded() {
         let history = ValueHistory::new(10_000);
-        let first = with(&Tree::default(), "/a", 1, 0, b"one");
-        let second = with(&first, "/a", 1, 1, b"two");
-        let third = with(&second, "/a", 1, 4, b"three");
-        let recreated = with(&third, "/a", 9, 0, b"new");
+        let first = with_znode(&Tree::default(), "/a", 1, 0, b"one");
+        let second = with_znode(&first, "/a", 1, 1, b"two");
+        let third = with_znode(&second, "/a", 1, 4, b"three");
+        let recreated = with_znode(&third, "/a", 9, 0, b"new");
         history.record(&Tree::default(), &first);
         for (before, after) in [(&first, &second), (&second, &third), (&third, &recreated)] {
             history.record(before, after);
         }
         assert_eq!(versions(&history, "/a"), [1, 0], "the newest first, without the deleted znode");
-        assert_eq!(&*history.of(&path("/a"))[0].data, b"two");
+        assert_eq!(&*history.get(&path("/a"))[0].data, b"two");
     }
 
     #[test]
     fn last_value_is_recorded_if_znode_was_changed() {
         let history = ValueHistory::new(10_000);
-        let first = with(&with(&Tree::default(), "/a", 1, 0, b"one"), "/b", 2, 0, b"one");
-        let second = with(&first, "/a", 1, 1, b"two");
+        let first = with_znode(&with_znode(&Tree::default(), "/a", 1, 0, b"one"), "/b", 2, 0, b"one");
+        let second = with_znode(&first, "/a", 1, 1, b"two");
         history.record(&first, &second);
         history.record(&second, &Tree::default());
         assert_eq!(versions(&history, "/a"), [1, 0]);
@@ -127,10 +127,11 @@ mod tests {
     #[test]
     fn oldest_values_are_dropped_first() {
         let history = ValueHistory::new(3 * 1_500);
-        let mut tree = with(&with(&Tree::default(), "/a", 1, 0, &[0; 1_000]), "/b", 2, 0, &[0; 1_000]);
+        let mut tree =
+            with_znode(&with_znode(&Tree::default(), "/a", 1, 0, &[0; 1_000]), "/b", 2, 0, &[0; 1_000]);
         for version in 1..6 {
-            let at = if version == 1 { "/a" } else { "/b" };
-            let next = with(&tree, at, if version == 1 { 1 } else { 2 }, version, &[0; 1_000]);
+            let znode = if version == 1 { "/a" } else { "/b" };
+            let next = with_znode(&tree, znode, if version == 1 { 1 } else { 2 }, version, &[0; 1_000]);
             history.record(&tree, &next);
             tree = next;
         }

@@ -28,7 +28,7 @@ const MAX_SESSIONS_PER_LOCK: usize = 5;
 /// Limits the memory between two saves.
 const MAX_WAITS: usize = 100_000;
 /// The console was suspended or overloaded if the last sample is older.
-const MAX_SAMPLE: Duration = Duration::from_secs(5);
+const MAX_SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 /// The sum of all sessions of a lock that have no row.
 const OTHER_SESSIONS: i64 = 0;
 
@@ -61,7 +61,7 @@ pub struct ContentionQuery {
 impl BlockedTime {
     pub(super) fn sample(&mut self, revision: &Revision, now: Instant) {
         let Some(last) = self.sampled_at.replace(now) else { return };
-        let elapsed = now.duration_since(last).min(MAX_SAMPLE).as_millis() as u64;
+        let elapsed = now.duration_since(last).min(MAX_SAMPLE_INTERVAL).as_millis() as u64;
         for lock in views::contended_locks(revision) {
             for session in views::waiting_sessions(revision, lock) {
                 let mut key = (lock.clone(), session.map_or(OTHER_SESSIONS, |session| session.0));
@@ -106,7 +106,7 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
     let mut locks: Vec<(ZnodePath, Vec<Wait>)> = by_lock.into_iter().collect();
     locks.sort_by_cached_key(|(lock, waits)| (Reverse(sum(waits)), lock.clone()));
     locks.truncate(MAX_LOCKS);
-    let of_lock = |(lock, mut waits): (ZnodePath, Vec<Wait>)| {
+    let limit_sessions = |(lock, mut waits): (ZnodePath, Vec<Wait>)| {
         waits.sort_by_key(|wait| (wait.session == OTHER_SESSIONS, Reverse(wait.blocked_ms), wait.session));
         let others = waits.split_off(waits.len().min(MAX_SESSIONS_PER_LOCK));
         if !others.is_empty() {
@@ -114,7 +114,7 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
         }
         waits
     };
-    locks.into_iter().flat_map(of_lock).collect()
+    locks.into_iter().flat_map(limit_sessions).collect()
 }
 
 /// Adds waits to the columns of a time.
@@ -195,7 +195,7 @@ pub(super) fn contention_map(
         let lock = match locks.entry(row.get(1)?) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => {
-                let path = place_path(connection, *unknown.key())?;
+                let path = lock_path(connection, *unknown.key())?;
                 unknown.insert(path.filter(&is_visible).map(|path| path.to_string()))
             }
         };
@@ -235,7 +235,7 @@ pub(super) fn contention_map(
     })
 }
 
-fn place_path(connection: &Connection, place: i64) -> rusqlite::Result<Option<ZnodePath>> {
+fn lock_path(connection: &Connection, place: i64) -> rusqlite::Result<Option<ZnodePath>> {
     let mut statement = connection.prepare_cached("SELECT path FROM place WHERE id = ?")?;
     let path: Option<String> = statement.query_row([place], |row| row.get(0)).optional()?;
     Ok(path.and_then(|path| ZnodePath::parse(&path).ok()))

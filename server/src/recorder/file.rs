@@ -58,7 +58,7 @@ pub(super) struct ZnodeRow {
 
 impl ZnodeRow {
     /// The row of a znode that exists already.
-    pub(super) fn found(at: Timestamp, holds: bool) -> Self {
+    pub(super) fn existing(at: Timestamp, holds: bool) -> Self {
         Self { id: 0, since: at, acquired: holds.then_some(at), is_observed: false }
     }
 }
@@ -97,7 +97,7 @@ impl RecordingFile {
         Ok(pragma("page_count")? * pragma("page_size")?)
     }
 
-    /// Writes that nothing else happened until this time.
+    /// Commits, and extends the period of the file to `until`.
     pub(super) fn commit(&mut self, until: Timestamp) -> rusqlite::Result<()> {
         const IDLE_COMMIT_MS: u64 = 5_000;
         if self.connection.is_autocommit() && self.written_until.millis_until(until) < IDLE_COMMIT_MS {
@@ -108,7 +108,7 @@ impl RecordingFile {
         self.connection.execute_batch("COMMIT")
     }
 
-    /// Writes what happened to a znode. Returns its row if the znode ended.
+    /// Records a change of a znode. Returns its row if the znode ended.
     pub(super) fn change(
         &mut self,
         change: &ZnodeChange,
@@ -124,10 +124,10 @@ impl RecordingFile {
         let new = ZnodeRow { id: 0, since: at, acquired: None, is_observed };
         match row.zip(before.as_ref()) {
             None => self.insert(path, znode, new)?,
-            Some((row, was)) if is_same_version(was, znode) => self.update(row.id, was, znode)?,
-            Some((row, was)) => {
+            Some((row, before)) if is_same_version(before, znode) => self.update(row.id, before, znode)?,
+            Some((row, before)) => {
                 self.end(row.id, at)?;
-                let is_same = was.record.stat.czxid == znode.record.stat.czxid;
+                let is_same = before.record.stat.czxid == znode.record.stat.czxid;
                 self.insert(path, znode, if is_same { ZnodeRow { since: at, ..row } } else { new })?;
             }
         }
@@ -141,12 +141,12 @@ impl RecordingFile {
         row: ZnodeRow,
     ) -> rusqlite::Result<()> {
         let stat = &znode.record.stat;
-        let directory = self.value(path.parent().as_ref().unwrap_or(path).as_str().as_bytes())?;
-        let lock = znode.lock.as_ref().map(|lock| self.value(lock.as_str().as_bytes())).transpose()?;
+        let directory = self.intern(path.parent().as_ref().unwrap_or(path).as_str().as_bytes())?;
+        let lock = znode.lock.as_ref().map(|lock| self.intern(lock.as_str().as_bytes())).transpose()?;
         let recipe =
-            znode.recipe.as_ref().map(|recipe| self.value(to_json(recipe).as_bytes())).transpose()?;
+            znode.recipe.as_ref().map(|recipe| self.intern(to_json(recipe).as_bytes())).transpose()?;
         let data = Some(&znode.record.data).filter(|data| !data.is_empty());
-        let content = data.map(|data| self.value(data)).transpose()?;
+        let content = data.map(|data| self.intern(data)).transpose()?;
         self.execute(
             "INSERT INTO znode (directory, name, lock, recipe, content, readable, session, czxid, ctime, mtime, version, cversion, children, since,
              acquired, held_since, stalled_since, observed) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
@@ -175,31 +175,31 @@ impl RecordingFile {
         Ok(())
     }
 
-    /// Updates what describes the newest state only. Times are kept, because they describe earlier states.
-    fn update(&self, id: i64, was: &RecordedZnode, is: &RecordedZnode) -> rusqlite::Result<()> {
+    /// Updates a row in place. Times are never cleared, because earlier moments need them.
+    fn update(&self, id: i64, before: &RecordedZnode, after: &RecordedZnode) -> rusqlite::Result<()> {
         let details = |znode: &RecordedZnode| {
             let (stat, lock) = (znode.record.stat, znode.lock.clone());
             (lock, znode.held_since, znode.stalled_since, stat.cversion, stat.num_children)
         };
-        if details(was) == details(is) {
+        if details(before) == details(after) {
             return Ok(());
         }
-        let lock = is.lock.as_ref().map(|lock| self.value(lock.as_str().as_bytes())).transpose()?;
+        let lock = after.lock.as_ref().map(|lock| self.intern(lock.as_str().as_bytes())).transpose()?;
         self.execute(
             "UPDATE znode SET lock = coalesce(?, lock), held_since = coalesce(?, held_since), stalled_since = coalesce(?, stalled_since),
              cversion = ?, children = ? WHERE id = ?",
             params![
                 lock,
-                is.held_since.map(|at| at.0),
-                is.stalled_since.map(|at| at.0),
-                is.record.stat.cversion,
-                is.record.stat.num_children,
+                after.held_since.map(|at| at.0),
+                after.stalled_since.map(|at| at.0),
+                after.record.stat.cversion,
+                after.record.stat.num_children,
                 id,
             ],
         )
     }
 
-    /// Writes that a contender holds its lock.
+    /// Marks a contender as a holder.
     pub(super) fn acquire(
         &mut self,
         path: &ZnodePath,
@@ -243,20 +243,20 @@ impl RecordingFile {
         self.execute(sql, params![session.0, address])
     }
 
-    /// Writes how a queue looks. `None` if it does not exist any more.
+    /// `sample` is `None` if the queue was deleted.
     pub(super) fn add_sample(
         &self,
         queue: &ZnodePath,
         at: Timestamp,
         sample: Option<&Queue>,
     ) -> rusqlite::Result<()> {
-        let queue = self.value(queue.as_str().as_bytes())?;
+        let queue = self.intern(queue.as_str().as_bytes())?;
         let sql = "INSERT INTO queue_sample (queue, at, sample) VALUES (?, ?, ?)";
         self.execute(sql, params![queue, at.0, sample.map(to_json)])
     }
 
     /// The id of a value, which is stored once.
-    fn value(&self, value: &[u8]) -> rusqlite::Result<i64> {
+    fn intern(&self, value: &[u8]) -> rusqlite::Result<i64> {
         let mut find = self.connection.prepare_cached("SELECT id FROM value WHERE value = ?")?;
         if let Some(id) = find.query_row([value], |row| row.get(0)).optional()? {
             return Ok(id);
@@ -280,12 +280,12 @@ impl RecordingFile {
 }
 
 /// Whether one row can describe both. Members of groups write their data again and again, so only the first value is kept.
-fn is_same_version(was: &RecordedZnode, is: &RecordedZnode) -> bool {
-    let (old, new) = (&was.record, &is.record);
+fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
+    let (old, new) = (&before.record, &after.record);
     let is_same_znode = old.stat.czxid == new.stat.czxid && old.stat.owner() == new.stat.owner();
-    let keeps_data = is.lock.is_none() && is.recipe.is_none() && !old.data.is_empty();
+    let keeps_data = after.lock.is_none() && after.recipe.is_none() && !old.data.is_empty();
     is_same_znode
-        && was.recipe == is.recipe
+        && before.recipe == after.recipe
         && (keeps_data
             || (old.stat.version, &old.data, old.readable) == (new.stat.version, &new.data, new.readable))
 }

@@ -32,19 +32,18 @@ pub struct IncidentRecord {
     pub announced: Option<Severity>,
 }
 
-/// The code and the subject of a finding.
-type Key = (String, FindingSubject);
+type FindingKey = (String, FindingSubject);
 
-fn key(finding: &Finding) -> Key {
+fn key(finding: &Finding) -> FindingKey {
     (finding.code.clone(), finding.about.clone())
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Incidents {
     records: BTreeMap<u64, Arc<IncidentRecord>>,
-    open: HashMap<Key, OpenIncident>,
+    open: HashMap<FindingKey, OpenIncident>,
     /// When the findings that may become incidents were first seen.
-    candidates: HashMap<Key, ClockReading>,
+    candidates: HashMap<FindingKey, ClockReading>,
     /// The incidents that the last update closed.
     closed: Vec<u64>,
     /// Incidents that were changed or removed since the last save.
@@ -54,7 +53,6 @@ pub(super) struct Incidents {
 #[derive(Debug)]
 struct OpenIncident {
     id: u64,
-    /// Since when the finding is gone.
     gone_since: Option<ClockReading>,
 }
 
@@ -95,7 +93,7 @@ impl Incidents {
         sessions: impl Fn(&Finding) -> Vec<SessionId>,
         now: ClockReading,
     ) {
-        let mut present: HashSet<Key> = HashSet::new();
+        let mut present: HashSet<FindingKey> = HashSet::new();
         for finding in findings.iter().take_while(|finding| finding.severity >= Severity::Warn) {
             let key = key(finding);
             if present.contains(&key) {
@@ -106,10 +104,10 @@ impl Incidents {
                 let id = open.id;
                 self.observe(id, finding, sessions(finding));
             } else {
-                let seen = *self.candidates.entry(key.clone()).or_insert(now);
-                let is_old = now.instant.duration_since(seen.instant) >= MIN_DURATION;
+                let first_seen = *self.candidates.entry(key.clone()).or_insert(now);
+                let is_old = now.instant.duration_since(first_seen.instant) >= MIN_DURATION;
                 if is_old && self.open.len() < MAX_OPEN {
-                    self.open(finding, sessions(finding), seen.time, now.time);
+                    self.open(finding, sessions(finding), first_seen.time, now.time);
                 }
             }
             present.insert(key);
@@ -159,8 +157,8 @@ impl Incidents {
         self.remove_old(now);
     }
 
-    fn close_old(&mut self, present: &HashSet<Key>, now: ClockReading) {
-        let is_over = |key: &Key, open: &mut OpenIncident| {
+    fn close_old(&mut self, present: &HashSet<FindingKey>, now: ClockReading) {
+        let is_over = |key: &FindingKey, open: &mut OpenIncident| {
             let since = if present.contains(key) { None } else { Some(*open.gone_since.get_or_insert(now)) };
             since.is_some_and(|since| now.instant.saturating_duration_since(since.instant) >= MIN_DURATION)
         };
@@ -236,7 +234,7 @@ impl Incidents {
         unsaved.into_iter().map(|id| (id, self.records.get(&id).cloned())).collect()
     }
 
-    /// Saves these incidents with the next changes, because this has failed.
+    /// Marks incidents as unsaved after a failed write.
     pub(super) fn save_again(&mut self, ids: impl IntoIterator<Item = u64>) {
         self.unsaved.extend(ids);
     }
@@ -349,9 +347,9 @@ mod tests {
         let warning = [lock(Severity::Warn)];
         assert_eq!(run.run(15, &warning), ["10+Warn"]);
         run.incidents.mute(1, Some(Timestamp(100_000)));
-        assert_eq!(run.run(25, &[]), [""; 0], "its end causes none");
-        assert_eq!(run.run(60, &warning), [""; 0], "nor does the next one");
-        assert_eq!(run.run(10, &warning), ["100+Warn"], "until the mute expires");
+        assert_eq!(run.run(25, &[]), [""; 0], "the end of a muted incident");
+        assert_eq!(run.run(60, &warning), [""; 0], "the next incident inherits the mute");
+        assert_eq!(run.run(10, &warning), ["100+Warn"], "the mute has expired");
         run.incidents.mute(2, Some(Timestamp(1_000_000)));
         run.incidents.mute(2, None);
         assert_eq!(run.run(20, &[]), ["120-Warn"]);

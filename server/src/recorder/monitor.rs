@@ -1,4 +1,4 @@
-//! Looks at a cluster once a second: how long its clients are blocked, and which findings last.
+//! Samples a cluster once a second: how long its clients are blocked, and which findings last.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub struct Monitor {
     /// Whether the console can show earlier moments.
     has_history: bool,
     /// Redacts findings before they are saved.
-    saved: Visibility,
+    masks: Visibility,
     database: SummaryDatabase,
     incidents: Mutex<Incidents>,
     sampling: Mutex<Sampling>,
@@ -72,7 +72,7 @@ impl Monitor {
             session_info,
             alerts,
             has_history: config.history.keep_days > 0,
-            saved: Visibility::masking(config.audit.masks.clone()),
+            masks: Visibility::masking(config.audit.masks.clone()),
             database,
             incidents: Mutex::new(incidents),
             sampling: Mutex::default(),
@@ -133,7 +133,7 @@ impl Monitor {
                 announced,
             });
         }
-        let save = |transaction: &Transaction<'_>| incidents::save(transaction, &changes, &self.saved);
+        let save = |transaction: &Transaction<'_>| incidents::save(transaction, &changes, &self.masks);
         let is_saved = changes.is_empty() || self.database.write(save);
         if !is_saved {
             self.incidents.lock().save_again(changes.into_iter().map(|(id, _)| id));

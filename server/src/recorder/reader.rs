@@ -85,7 +85,7 @@ pub(super) fn nearest_change(
     lock: Option<&ZnodePath>,
     is_visible: &impl Fn(&ZnodePath) -> bool,
 ) -> rusqlite::Result<Option<Timestamp>> {
-    const PAGE: usize = 1_000;
+    const PAGE_ROWS: usize = 1_000;
     let (operator, order) = match direction {
         Direction::Next => (">", "ASC"),
         Direction::Previous => ("<", "DESC"),
@@ -97,7 +97,7 @@ pub(super) fn nearest_change(
              SELECT directory, name, since AS at FROM znode
              WHERE since {operator} ?1 AND since > (SELECT since FROM period) AND {is_contender}
              UNION ALL SELECT directory, name, until FROM znode WHERE until {operator} ?1 AND {is_contender}
-         ) LEFT JOIN value ON id = directory ORDER BY at {order} LIMIT {PAGE}"
+         ) LEFT JOIN value ON id = directory ORDER BY at {order} LIMIT {PAGE_ROWS}"
     );
     let file = open_read_only(file)?;
     let mut changes = file.prepare(&sql)?;
@@ -109,7 +109,7 @@ pub(super) fn nearest_change(
             return Ok(Some(Timestamp(*at)));
         }
         match page.last() {
-            Some((_, last)) if page.len() == PAGE => from = Timestamp(*last),
+            Some((_, last)) if page.len() == PAGE_ROWS => from = Timestamp(*last),
             _ => return Ok(None),
         }
     }

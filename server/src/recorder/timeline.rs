@@ -28,7 +28,7 @@ impl LockRecords {
         self.contenders.len()
     }
 
-    /// Whether a later file may tell when a contender ended.
+    /// Whether a contender has not ended yet, so that later files must be read.
     pub(super) fn has_open(&self) -> bool {
         self.contenders.values().any(|contender| contender.until.is_none())
     }
@@ -56,7 +56,7 @@ impl LockRecords {
         }
     }
 
-    /// The lock with all its contenders, as if they had been there at the same time. It shows who they were.
+    /// The lock with all its contenders, as if they had been there at the same time. It provides their identities.
     pub fn revision(&self) -> Revision {
         Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
     }
@@ -68,11 +68,11 @@ impl LockRecords {
             let member = member(&contender.path)?;
             Some((contender, member))
         });
-        let contenders = merge_places(&lock, visible.collect());
+        let contenders = merge_semaphore_znodes(&lock, visible.collect());
         let durations = durations(&contenders, from, to);
         let end = |contender: &RecordedContender| contender.ended.unwrap_or(to);
         let mut contenders: Vec<RecordedContender> =
-            contenders.into_iter().map(|(contender, member)| recorded_contender(contender, member)).collect();
+            contenders.into_iter().map(|(record, member)| recorded_contender(&record, member)).collect();
         let left_out = contenders.len().saturating_sub(limit);
         if left_out > 0 {
             contenders.sort_by_key(|contender| contender.joined.0.saturating_sub(end(contender).0));
@@ -84,7 +84,7 @@ impl LockRecords {
     }
 }
 
-fn recorded_contender(record: ZnodeRecord, member: Member) -> RecordedContender {
+fn recorded_contender(record: &ZnodeRecord, member: Member) -> RecordedContender {
     RecordedContender {
         name: member.name,
         mode: member.mode,
@@ -100,28 +100,31 @@ fn recorded_contender(record: ZnodeRecord, member: Member) -> RecordedContender 
 }
 
 /// A client of a semaphore queues in one directory before it creates its lease in another. Both znodes are one contender.
-fn merge_places(lock: &ZnodePath, contenders: Vec<(ZnodeRecord, Member)>) -> Vec<(ZnodeRecord, Member)> {
-    let is_place = |path: &ZnodePath| {
+fn merge_semaphore_znodes(
+    lock: &ZnodePath,
+    contenders: Vec<(ZnodeRecord, Member)>,
+) -> Vec<(ZnodeRecord, Member)> {
+    let is_request = |path: &ZnodePath| {
         let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
         path != lock && path.parent().is_some_and(is_part)
     };
-    let (places, mut merged): (Vec<_>, Vec<_>) =
-        contenders.into_iter().partition(|(contender, _)| is_place(&contender.path));
+    let (requests, mut merged): (Vec<_>, Vec<_>) =
+        contenders.into_iter().partition(|(contender, _)| is_request(&contender.path));
     let leases = merged.iter().enumerate();
     let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> =
         leases.map(|(index, (lease, member))| ((member.session, lease.since), index)).collect();
-    for (place, member) in places {
-        let (since, until) = (place.since, place.until.unwrap_or(Timestamp(i64::MAX)));
+    for (request, member) in requests {
+        let (since, until) = (request.since, request.until.unwrap_or(Timestamp(i64::MAX)));
         let lease = leases.range((member.session, since)..=(member.session, until)).next();
         match lease.and_then(|(_, index)| merged.get_mut(*index)) {
             Some((lease, _)) => lease.since = since,
-            None => merged.push((place, member)),
+            None => merged.push((request, member)),
         }
     }
     merged
 }
 
-/// Only times count of which the console saw both ends.
+/// Counts only durations whose start and end were observed.
 fn durations(contenders: &[(ZnodeRecord, Member)], from: Timestamp, to: Timestamp) -> LockDurations {
     let is_in_range = |at: Timestamp| from <= at && at < to;
     let (mut held, mut waited, mut hand_over) = (Vec::new(), Vec::new(), Vec::new());
@@ -163,11 +166,11 @@ mod tests {
 
     #[test]
     fn percentiles_are_durations_that_occurred() {
-        let of = |durations: Vec<u64>| {
-            percentiles(durations).map(|it| (it.p50_ms, it.p95_ms, it.p99_ms, it.max_ms))
+        let summarize = |durations: Vec<u64>| {
+            percentiles(durations).map(|all| (all.p50_ms, all.p95_ms, all.p99_ms, all.max_ms))
         };
-        assert_eq!(of(Vec::new()), None);
-        assert_eq!(of(vec![7]), Some((7, 7, 7, 7)));
-        assert_eq!(of((1..=200).rev().collect()), Some((100, 190, 198, 200)));
+        assert_eq!(summarize(Vec::new()), None);
+        assert_eq!(summarize(vec![7]), Some((7, 7, 7, 7)));
+        assert_eq!(summarize((1..=200).rev().collect()), Some((100, 190, 198, 200)));
     }
 }

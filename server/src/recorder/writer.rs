@@ -30,9 +30,8 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-const MINUTE: u64 = 60;
-/// How often the queues are sampled, in seconds.
-const QUEUES_INTERVAL: u64 = 10;
+const TICKS_PER_MINUTE: u64 = 60;
+const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
 /// How many samples of queues are written in each interval.
 const MAX_SAMPLES: usize = 50;
 /// How much a file grows after its first commit, and how long it is continued.
@@ -40,7 +39,7 @@ const MAX_FILE_GROWTH: i64 = 32 * 1024 * 1024;
 const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Debug)]
-pub(super) struct Writer {
+pub(super) struct RecordingThread {
     recorder: Arc<Recorder>,
     mirror: Mirror,
     session_info: Demand,
@@ -48,7 +47,7 @@ pub(super) struct Writer {
     masks: Vec<PathPattern>,
     revisions: Receiver<Arc<Revision>>,
     newest: Arc<Revision>,
-    /// Until when `newest` was the newest revision.
+    /// The last time at which `newest` was current.
     seen_until: Timestamp,
     recording: Option<Recording>,
     /// Why the next file does not continue the last one.
@@ -73,7 +72,7 @@ struct Recording {
     ended: [Vec<EndedZnode>; 2],
 }
 
-/// A znode that was deleted, for which the cause is not known yet.
+/// A deleted znode whose cause of deletion is not known yet.
 #[derive(Debug)]
 struct EndedZnode {
     row: i64,
@@ -83,7 +82,7 @@ struct EndedZnode {
     pzxid: Option<Zxid>,
 }
 
-impl Writer {
+impl RecordingThread {
     pub(super) fn new(
         recorder: Arc<Recorder>,
         mirror: Mirror,
@@ -200,7 +199,7 @@ impl Writer {
         self.ticks += 1;
         self.check_clock();
         let is_live = self.newest.info.status == ClusterStatus::Live;
-        if is_live && self.ticks.is_multiple_of(MINUTE) {
+        if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
             // For the addresses of clients.
             self.session_info.request(&View::Sessions { query: String::new(), limit: 1 });
         }
@@ -221,10 +220,10 @@ impl Writer {
         if self.newest.info.status != ClusterStatus::Live {
             return Ok(recording.file.commit(recording.until)?);
         }
-        if self.ticks.is_multiple_of(MINUTE) && !self.recorder.make_room(self.seen_until) {
+        if self.ticks.is_multiple_of(TICKS_PER_MINUTE) && !self.recorder.make_room(self.seen_until) {
             return Err(Error::DiskFull);
         }
-        if self.ticks.is_multiple_of(QUEUES_INTERVAL) {
+        if self.ticks.is_multiple_of(TICKS_PER_QUEUE_SAMPLE) {
             recording.sample_queues(self.seen_until, self.ticks, MAX_SAMPLES)?;
         }
         let is_full = recording.file.size()? - recording.first_size > MAX_FILE_GROWTH
@@ -255,13 +254,13 @@ impl Writer {
 
     fn write_first_state(&mut self, path: &Path) -> Result<(), Error> {
         let (revision, since) = (self.newest.clone(), self.seen_until);
-        // The times in a full file are still known.
+        // Carry over the times from the previous file.
         let mut rows = self.recording.as_mut().map(|full| full.file.take_rows()).unwrap_or_default();
         let mut file = RecordingFile::create(path, since, self.cause.as_deref())?;
         let RecordedChanges { znodes, acquired } = RecordedChanges::all(&revision);
         for change in znodes {
-            let found = || ZnodeRow::found(since, acquired.contains(&change.path));
-            let row = rows.remove(&change.path).unwrap_or_else(found);
+            let existing = || ZnodeRow::existing(since, acquired.contains(&change.path));
+            let row = rows.remove(&change.path).unwrap_or_else(existing);
             let ZnodeChange { path, after, .. } = without_masked_data(change, &self.masks);
             if let Some(znode) = after {
                 file.insert(&path, &znode, row)?;
@@ -330,7 +329,7 @@ impl Writer {
 }
 
 impl Recording {
-    /// Writes queues that have changed since their last sample, at most so many. Each round begins with other queues.
+    /// Writes queues that have changed since their last sample, at most `limit`. Each round begins with other queues.
     fn sample_queues(&mut self, at: Timestamp, round: u64, limit: usize) -> Result<(), Error> {
         let paths = views::queue_paths(&self.revision, "", QueueSort::Path);
         for (deleted, _) in self.queues.extract_if(|path, _| paths.binary_search(path).is_err()) {

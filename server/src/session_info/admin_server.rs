@@ -118,13 +118,13 @@ struct Configuration {
 
 #[derive(Debug, Deserialize)]
 struct Connections {
-    connections: Vec<Connection>,
-    secure_connections: Option<Vec<Connection>>,
+    connections: Vec<ConnectionInfo>,
+    secure_connections: Option<Vec<ConnectionInfo>>,
 }
 
 /// As `ServerCnxn.getConnectionInfo(false)` returns it.
 #[derive(Debug, Deserialize)]
-struct Connection {
+struct ConnectionInfo {
     remote_socket_address: Option<String>,
     session_id: Option<i64>,
     session_timeout: Option<u32>,
@@ -150,11 +150,12 @@ struct WatchesByPath {
 impl Connections {
     fn into_client_connections(self) -> Vec<ClientConnection> {
         let secure = self.secure_connections.unwrap_or_default();
-        self.connections.into_iter().chain(secure).filter_map(Connection::into_client_connection).collect()
+        let all = self.connections.into_iter().chain(secure);
+        all.filter_map(ConnectionInfo::into_client_connection).collect()
     }
 }
 
-impl Connection {
+impl ConnectionInfo {
     fn into_client_connection(self) -> Option<ClientConnection> {
         Some(ClientConnection {
             session: self.session_id.filter(|id| *id != 0).map(SessionId)?,
@@ -239,14 +240,14 @@ mod tests {
     fn recorded_answers_parse_only_as_their_own_command() {
         for (name, text) in fixtures::read_all() {
             let body = text.as_bytes();
-            let is = |command: &str| name.ends_with(&format!("admin-{command}.json"));
+            let answers = |command: &str| name.ends_with(&format!("admin-{command}.json"));
             let connections = parse::<Connections>("connections", body);
-            assert_eq!(connections.is_ok(), is("connections"), "{name}");
-            assert_eq!(parse::<SessionsByExpiry>("dump", body).is_ok(), is("dump"), "{name}");
+            assert_eq!(connections.is_ok(), answers("connections"), "{name}");
+            assert_eq!(parse::<SessionsByExpiry>("dump", body).is_ok(), answers("dump"), "{name}");
             let watches = parse::<WatchesByPath>("watches_by_path", body);
-            assert_eq!(watches.is_ok(), is("watches_by_path"), "{name}");
+            assert_eq!(watches.is_ok(), answers("watches_by_path"), "{name}");
             let summary = parse::<WatchSummary>("watch_summary", body);
-            assert_eq!(summary.is_ok(), is("watch_summary"), "{name}");
+            assert_eq!(summary.is_ok(), answers("watch_summary"), "{name}");
         }
     }
 

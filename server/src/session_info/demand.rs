@@ -1,4 +1,4 @@
-//! Which session details are needed now. The servers are queried only for these.
+//! Tracks the session details that are needed now. The servers are queried only for these.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,17 +8,17 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use zooscope_protocol::{Timestamp, View, ZnodePath};
 
-/// How long a request counts. Open pages renew theirs with each heartbeat.
+/// How long a request is valid. Open pages renew theirs with each heartbeat.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
-/// The most locks whose watches are queried at once.
+/// The maximum number of locks whose watches are queried at once.
 const MAX_LOCKS: usize = 64;
 
 /// Requests session details for views and actions.
 #[derive(Debug, Clone, Default)]
-pub struct Demand(Arc<Shared>);
+pub struct Demand(Arc<DemandState>);
 
 #[derive(Debug, Default)]
-struct Shared {
+struct DemandState {
     requests: Mutex<Requests>,
     changed: Notify,
 }

@@ -98,8 +98,8 @@ mod tests {
 
     const OWN: OwnSession = OwnSession { id: SessionId(1), timeout_ms: 10_000 };
 
-    fn answer(server: &str, links: &[(i64, &str)], expiries: &[(i64, i64)]) -> ServerAnswer {
-        let link = |(session, client): &(i64, &str)| ClientConnection {
+    fn answer(server: &str, connections: &[(i64, &str)], expiries: &[(i64, i64)]) -> ServerAnswer {
+        let connection = |(session, client): &(i64, &str)| ClientConnection {
             session: SessionId(*session),
             client: (*client).to_owned(),
             timeout_ms: Some(8_000),
@@ -108,7 +108,7 @@ mod tests {
         let expiries = expiries.iter().map(|(session, at)| (SessionId(*session), *at)).collect();
         ServerAnswer {
             source: SessionSource { server: server.to_owned(), by: SourceKind::AdminServer, problem: None },
-            connections: Some(links.iter().map(link).collect()),
+            connections: Some(connections.iter().map(connection).collect()),
             dump: Some(SessionDump { expiries, ..SessionDump::default() }),
             at: Instant::now(),
         }

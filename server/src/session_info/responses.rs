@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn addresses_are_normalized() {
-        for (java, usual) in [
+        for (java, expected) in [
             ("/127.0.0.1:45678", Some("127.0.0.1:45678")),
             ("localhost/127.0.0.1:1", Some("127.0.0.1:1")),
             ("/[0:0:0:0:0:0:0:1]:48548", Some("[::1]:48548")),
@@ -133,7 +133,7 @@ mod tests {
             ("host:x", None),
             ("a b:1", None),
         ] {
-            assert_eq!(normalize_address(java).as_deref(), usual, "{java}");
+            assert_eq!(normalize_address(java).as_deref(), expected, "{java}");
         }
     }
 

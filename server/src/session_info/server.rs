@@ -28,7 +28,7 @@ pub(super) struct PolledServer {
 struct Admin {
     server: AdminServer,
     /// Whether the URL certainly belongs to this server. Several servers on one host cannot share the default port.
-    verified: bool,
+    is_verified: bool,
     status: AdminStatus,
 }
 
@@ -68,7 +68,7 @@ impl PolledServer {
             cluster.mirror_access.connect.servers().filter(|other| other.host == server.host).count();
         let admin = cluster.admin.as_ref().map(|admin| Admin {
             server: AdminServer::new(admin.for_server(server)),
-            verified: on_same_host == 1 && !admin.is_default(),
+            is_verified: on_same_host == 1 && !admin.is_default(),
             status: AdminStatus::Unknown,
         });
         let uses_four_letter_words = cluster.four_letter_words && !server.tls;
@@ -135,7 +135,7 @@ impl PolledServer {
         }
         let (server, url) = (&admin.server, &admin.server.url);
         let describe = |error: &QueryError| format!("AdminServer at {url}: {error}.");
-        if admin.status != AdminStatus::Available && !admin.verified {
+        if admin.status != AdminStatus::Available && !admin.is_verified {
             let problem = match self.query(server.client_port()).await {
                 Ok(Some(port)) if port != self.server.port && !self.server.tls => Some(format!(
                     "The AdminServer at {url} belongs to the server on port {port}. Set `admin` in the console's \

@@ -70,18 +70,18 @@ mod tests {
         for zero in [0, 987_654_321, -1_700, i64::from(u32::MAX) * 1_000] {
             let mut clock = ServerClock::new();
             let silent = bucket(zero, 30_000, TICK);
-            let mut error = TICK;
+            let mut max_error = TICK;
             for sample in 0..20 {
-                let passed = 4_930 * sample;
-                let now = clock.start + Duration::from_millis(u64::try_from(passed).unwrap());
-                clock.calibrate(bucket(zero + passed, 15_000, TICK), 15_000, now);
-                let left = clock.remaining_ms(silent, now).unwrap();
-                let truth = silent - zero - passed;
-                let off = truth - left;
-                assert!((0..=TICK).contains(&off), "{zero} {sample}: {off}");
-                assert!(off <= error, "{zero} {sample}: {off} after {error}");
+                let elapsed = 4_930 * sample;
+                let now = clock.start + Duration::from_millis(u64::try_from(elapsed).unwrap());
+                clock.calibrate(bucket(zero + elapsed, 15_000, TICK), 15_000, now);
+                let remaining = clock.remaining_ms(silent, now).unwrap();
+                let expected = silent - zero - elapsed;
+                let error = expected - remaining;
+                assert!((0..=TICK).contains(&error), "{zero} {sample}: {error}");
+                assert!(error <= max_error, "{zero} {sample}: {error} after {max_error}");
                 // The oldest samples are dropped, because clocks drift.
-                error = if sample < 10 { off } else { TICK };
+                max_error = if sample < 10 { error } else { TICK };
             }
         }
     }

@@ -156,11 +156,11 @@ impl Connection<'_> {
                     views.stale.set(false);
                     let updates = subscriptions.updates(&views);
                     if updates.is_empty() {
-                        update_interval.nothing_sent(Instant::now(), started.elapsed());
+                        update_interval.record_empty_update(Instant::now(), started.elapsed());
                     } else {
                         let revisions = newest.wrapping_sub(sent_revisions);
                         let browsers = u32::try_from(app.metrics.stream_clients.get()).unwrap_or(u32::MAX);
-                        update_interval.sent(Instant::now(), revisions, started.elapsed(), browsers);
+                        update_interval.record_update(Instant::now(), revisions, started.elapsed(), browsers);
                         sent_revisions = newest;
                     }
                     has_changes = views.stale.get();

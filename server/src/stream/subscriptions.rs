@@ -160,7 +160,7 @@ pub(super) struct ViewCache {
     views: Mutex<HashMap<ViewKey, CachedView>>,
 }
 
-/// The name of the cluster, who sees the view, and the view.
+/// The string is the name of the cluster.
 type ViewKey = (String, Arc<Visibility>, View);
 
 #[derive(Debug)]
@@ -423,15 +423,15 @@ mod tests {
     fn invalid_subscription_is_refused_with_a_code() {
         let source = CountingSource::new();
         let mut subscriptions = Subscriptions::new(1);
-        let mut ask = |id: u32, cluster: &str, view: View| {
+        let mut subscribe = |id: u32, cluster: &str, view: View| {
             let (id, cluster) = (SubscriptionId(id), cluster.to_owned());
             let frame = ClientFrame::Subscribe { id, cluster, view, at: None };
             send(&mut subscriptions, &frame, &source).err()
         };
-        assert_eq!(ask(1, "nowhere", View::Overview), Some(RefusalCode::UnknownCluster));
-        assert_eq!(ask(1, "demo", View::Journal { path: None, limit: 0 }), Some(RefusalCode::BadFrame));
-        assert_eq!(ask(1, "demo", View::Overview), None);
-        assert_eq!(ask(1, "demo", View::Status), None, "the new view replaces the old one");
-        assert_eq!(ask(2, "demo", View::Overview), Some(RefusalCode::TooMany));
+        assert_eq!(subscribe(1, "nowhere", View::Overview), Some(RefusalCode::UnknownCluster));
+        assert_eq!(subscribe(1, "demo", View::Journal { path: None, limit: 0 }), Some(RefusalCode::BadFrame));
+        assert_eq!(subscribe(1, "demo", View::Overview), None);
+        assert_eq!(subscribe(1, "demo", View::Status), None, "the new view replaces the old one");
+        assert_eq!(subscribe(2, "demo", View::Overview), Some(RefusalCode::TooMany));
     }
 }

@@ -10,7 +10,7 @@ pub(super) struct UpdateInterval {
     interval: Duration,
     due: Instant,
     /// The shortest interval for the current number of browsers.
-    crowd_interval: Duration,
+    min_interval: Duration,
 }
 
 impl UpdateInterval {
@@ -18,14 +18,14 @@ impl UpdateInterval {
     const MAX: Duration = Duration::from_millis(50);
     const PER_BROWSER: Duration = Duration::from_micros(100);
     /// Ten updates a second still look smooth.
-    const MAX_CROWD: Duration = Duration::from_millis(100);
+    const MAX_WITH_MANY_BROWSERS: Duration = Duration::from_millis(100);
     /// The minimum interval, as a multiple of the time that the last update took.
     const COST_FACTOR: u32 = 20;
     /// From this number of revisions per update on, the interval grows.
     const BURST_REVISIONS: u64 = 3;
 
     pub(super) fn new(epoch: Instant) -> Self {
-        Self { epoch, interval: Self::MIN, due: Instant::now(), crowd_interval: Self::MIN }
+        Self { epoch, interval: Self::MIN, due: Instant::now(), min_interval: Self::MIN }
     }
 
     /// When the next update may be sent.
@@ -34,28 +34,27 @@ impl UpdateInterval {
     }
 
     /// Records an update that took `cost` and contained no changes.
-    pub(super) fn nothing_sent(&mut self, now: Instant, cost: Duration) {
+    pub(super) fn record_empty_update(&mut self, now: Instant, cost: Duration) {
         let pause = (cost * Self::COST_FACTOR).min(Self::MAX);
-        self.due = if self.is_crowded() { self.next_shared_tick(now) } else { now + pause };
+        self.due = if self.has_many_browsers() { self.next_shared_tick(now) } else { now + pause };
     }
 
     /// Records an update that took `cost` and contained this many revisions.
-    pub(super) fn sent(&mut self, now: Instant, revisions: u64, cost: Duration, browsers: u32) {
-        self.crowd_interval = (Self::PER_BROWSER * browsers).clamp(Self::MIN, Self::MAX_CROWD);
+    pub(super) fn record_update(&mut self, now: Instant, revisions: u64, cost: Duration, browsers: u32) {
+        self.min_interval = (Self::PER_BROWSER * browsers).clamp(Self::MIN, Self::MAX_WITH_MANY_BROWSERS);
         let interval = if revisions >= Self::BURST_REVISIONS { self.interval * 2 } else { self.interval / 2 };
-        self.interval = interval
-            .max(cost * Self::COST_FACTOR)
-            .clamp(self.crowd_interval, Self::MAX.max(self.crowd_interval));
-        self.due = if self.is_crowded() { self.next_shared_tick(now) } else { now + self.interval };
+        self.interval =
+            interval.max(cost * Self::COST_FACTOR).clamp(self.min_interval, Self::MAX.max(self.min_interval));
+        self.due = if self.has_many_browsers() { self.next_shared_tick(now) } else { now + self.interval };
     }
 
     /// How old a cached view may be. With many browsers, all get the same view at the same tick.
     pub(super) fn max_view_age(&self) -> Duration {
-        if self.is_crowded() { self.crowd_interval * 4 / 5 } else { Duration::ZERO }
+        if self.has_many_browsers() { self.min_interval * 4 / 5 } else { Duration::ZERO }
     }
 
-    fn is_crowded(&self) -> bool {
-        self.crowd_interval > Self::MIN
+    fn has_many_browsers(&self) -> bool {
+        self.min_interval > Self::MIN
     }
 
     fn next_shared_tick(&self, now: Instant) -> Instant {
@@ -75,7 +74,7 @@ mod tests {
         let now = Instant::now();
         let mut interval = UpdateInterval::new(now);
         for _ in 0..10 {
-            interval.sent(now, revisions, cost, browsers);
+            interval.record_update(now, revisions, cost, browsers);
         }
         (interval.due() - now, interval.max_view_age())
     }
@@ -96,7 +95,7 @@ mod tests {
     fn next_update_is_immediate_if_nothing_was_sent() {
         let now = Instant::now();
         let mut interval = UpdateInterval::new(now);
-        interval.nothing_sent(now, MS / 100);
+        interval.record_empty_update(now, MS / 100);
         assert!(interval.due() < now + MS);
     }
 
@@ -107,8 +106,8 @@ mod tests {
         assert_eq!(max_age, 80 * MS);
         let start = Instant::now();
         let (mut one, mut other) = (UpdateInterval::new(start), UpdateInterval::new(start));
-        one.sent(start + 3 * MS, 1, MS, 1_000);
-        other.sent(start + 49 * MS, 1, MS, 1_000);
+        one.record_update(start + 3 * MS, 1, MS, 1_000);
+        other.record_update(start + 49 * MS, 1, MS, 1_000);
         assert_eq!(one.due(), other.due());
     }
 }

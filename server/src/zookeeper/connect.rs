@@ -56,30 +56,32 @@ impl ConnectOptions {
 impl TlsFiles {
     /// Reads the files. Errors: the key below `tls` in the configuration, and what is wrong with its file.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
-        let wrong = |key: &'static str, path: &Path, why: &str| (key, format!("`{}`: {why}", path.display()));
+        let file_error =
+            |key: &'static str, path: &Path, why: &str| (key, format!("`{}`: {why}", path.display()));
         let mut roots = RootCertStore::empty();
-        for certificate in read_certificates(&self.ca).map_err(|why| wrong("ca", &self.ca, &why))? {
-            roots.add(certificate).map_err(|error| wrong("ca", &self.ca, &error.to_string()))?;
+        for certificate in read_certificates(&self.ca).map_err(|why| file_error("ca", &self.ca, &why))? {
+            roots.add(certificate).map_err(|error| file_error("ca", &self.ca, &error.to_string()))?;
         }
         let builder = ClientConfig::builder().with_root_certificates(roots);
         let Some((certificate, key)) = &self.client_certificate else {
             return Ok(Arc::new(builder.with_no_client_auth()));
         };
-        let chain = read_certificates(certificate).map_err(|why| wrong("certificate", certificate, &why))?;
+        let chain =
+            read_certificates(certificate).map_err(|why| file_error("certificate", certificate, &why))?;
         let text = read_private_file(key).map_err(|why| ("key", why))?;
         let private_key = PrivateKeyDer::from_pem_slice(text.as_bytes())
-            .map_err(|_| wrong("key", key, "it contains no private key"))?;
+            .map_err(|_| file_error("key", key, "it contains no private key"))?;
         let config = builder
             .with_client_auth_cert(chain, private_key)
-            .map_err(|error| wrong("key", key, &error.to_string()))?;
+            .map_err(|error| file_error("key", key, &error.to_string()))?;
         Ok(Arc::new(config))
     }
 }
 
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let found: Vec<_> =
+    let certificates: Vec<_> =
         CertificateDer::pem_file_iter(path).and_then(Iterator::collect).map_err(|error| error.to_string())?;
-    if found.is_empty() { Err("it contains no certificate".to_owned()) } else { Ok(found) }
+    if certificates.is_empty() { Err("it contains no certificate".to_owned()) } else { Ok(certificates) }
 }
 
 /// `HOST:PORT[,HOST:PORT…][/chroot]`, as ZooKeeper's own clients use it.
@@ -218,7 +220,7 @@ mod tests {
 
     #[test]
     fn invalid_connect_string_names_the_mistake() {
-        for (text, says) in [
+        for (text, expected) in [
             ("", "names no server"),
             ("/app", "names no server"),
             (":2181", "names no host"),
@@ -232,7 +234,7 @@ mod tests {
             ("a:1//", "chroot"),
         ] {
             let error = ConnectString::parse(text).expect_err(text).to_string();
-            assert!(error.contains(says), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 }

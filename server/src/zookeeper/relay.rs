@@ -170,24 +170,24 @@ impl Upstream {
         from_client.read_exact(&mut first).await?;
         to_server.write_all(&first).await?;
         to_server.flush().await?;
-        let up = async {
+        let requests = async {
             copy(&mut from_client, &mut to_server).await?;
             to_server.shutdown().await
         };
-        let down = async {
+        let replies = async {
             if &first == ISRO_COMMAND {
                 copy(&mut (&mut from_server).take(MAX_ISRO_ANSWER_BYTES), &mut to_client).await?;
                 return Ok(());
             }
             self.forward_replies(&mut from_server, &mut to_client).await
         };
-        tokio::pin!(up, down);
+        tokio::pin!(requests, replies);
         tokio::select! {
-            closed = &mut up => {
+            closed = &mut requests => {
                 closed?;
-                timeout(DRAIN_TIMEOUT, down).await.unwrap_or(Ok(()))
+                timeout(DRAIN_TIMEOUT, replies).await.unwrap_or(Ok(()))
             }
-            ended = &mut down => ended,
+            ended = &mut replies => ended,
         }
     }
 

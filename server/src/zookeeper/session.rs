@@ -67,10 +67,8 @@ pub enum WatchEvent {
         /// so a value of the znode includes the change if it is newer than this transaction.
         previous_zxid: Zxid,
     },
-    /// The state of the connection has changed.
-    Connection,
-    /// The path is invalid.
-    Unreadable(String),
+    ConnectionChanged,
+    InvalidPath(String),
     /// The session has ended. There are no further events.
     Ended,
 }
@@ -196,12 +194,12 @@ impl Session {
 
     /// `None` if the znode does not exist. No permission is needed.
     pub async fn stat(&self, path: &ZnodePath) -> Result<Option<Stat>, Error> {
-        Ok(with_timeout(self.client.check_stat(path.as_str())).await?.map(|found| to_stat(&found)))
+        Ok(with_timeout(self.client.check_stat(path.as_str())).await?.map(|stat| to_stat(&stat)))
     }
 
     pub async fn data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), Error> {
-        let (data, found) = with_timeout(self.client.get_data(path.as_str())).await?;
-        Ok((data, to_stat(&found)))
+        let (data, stat) = with_timeout(self.client.get_data(path.as_str())).await?;
+        Ok((data, to_stat(&stat)))
     }
 
     pub async fn children(&self, path: &ZnodePath) -> Result<Vec<String>, Error> {
@@ -213,8 +211,8 @@ impl Session {
     }
 
     pub async fn acl_and_stat(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
-        let (acls, found) = with_timeout(self.client.get_acl(path.as_str())).await?;
-        Ok((acls.iter().map(to_acl_entry).collect(), to_stat(&found)))
+        let (acls, stat) = with_timeout(self.client.get_acl(path.as_str())).await?;
+        Ok((acls.iter().map(to_acl_entry).collect(), to_stat(&stat)))
     }
 
     /// Replaces an ACL of this version and returns the new stat.
@@ -292,7 +290,7 @@ impl Watch {
             zk::EventType::NodeDataChanged => EventKind::DataChanged,
             // The client panics if another event is requested after this one.
             _ if event.session_state.is_terminated() => return WatchEvent::Ended,
-            _ => return WatchEvent::Connection,
+            _ => return WatchEvent::ConnectionChanged,
         };
         let previous_zxid = self.relay.backlog.release();
         match ZnodePath::parse(&event.path) {
@@ -300,7 +298,7 @@ impl Watch {
                 let zxid = (event.zxid != zk::WatchedEvent::NO_ZXID).then_some(Zxid(event.zxid));
                 WatchEvent::Znode { kind, path, zxid, previous_zxid }
             }
-            Err(_) => WatchEvent::Unreadable(event.path),
+            Err(_) => WatchEvent::InvalidPath(event.path),
         }
     }
 }
@@ -320,26 +318,26 @@ fn create_options(mode: CreateMode, acls: zk::Acls<'_>) -> zk::CreateOptions<'_>
 
 fn to_read_result(answer: zk::MultiReadResult) -> ReadResult {
     match answer {
-        zk::MultiReadResult::Data { data, stat: found } => ReadResult::Data(data, to_stat(&found)),
+        zk::MultiReadResult::Data { data, stat } => ReadResult::Data(data, to_stat(&stat)),
         zk::MultiReadResult::Children { children } => ReadResult::Children(children),
         zk::MultiReadResult::Error { err } => ReadResult::Failed(err.into()),
         _ => ReadResult::Failed(Error::Unsupported),
     }
 }
 
-fn to_stat(found: &zk::Stat) -> Stat {
+fn to_stat(stat: &zk::Stat) -> Stat {
     Stat {
-        czxid: Zxid(found.czxid),
-        mzxid: Zxid(found.mzxid),
-        ctime: Timestamp(found.ctime),
-        mtime: Timestamp(found.mtime),
-        version: found.version,
-        cversion: found.cversion,
-        aversion: found.aversion,
-        ephemeral_owner: found.ephemeral_owner,
-        data_length: found.data_length,
-        num_children: found.num_children,
-        pzxid: Zxid(found.pzxid),
+        czxid: Zxid(stat.czxid),
+        mzxid: Zxid(stat.mzxid),
+        ctime: Timestamp(stat.ctime),
+        mtime: Timestamp(stat.mtime),
+        version: stat.version,
+        cversion: stat.cversion,
+        aversion: stat.aversion,
+        ephemeral_owner: stat.ephemeral_owner,
+        data_length: stat.data_length,
+        num_children: stat.num_children,
+        pzxid: Zxid(stat.pzxid),
     }
 }
 

@@ -26,17 +26,17 @@ async fn open_session(misbehavior: Misbehavior) -> (Session, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let connect = ConnectString::parse(&listener.local_addr().unwrap().to_string()).unwrap();
     let accepted = Arc::new(AtomicU64::new(0));
-    let counting = accepted.clone();
+    let counter = accepted.clone();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(serve(stream, misbehavior, counting.clone()));
+            tokio::spawn(serve(stream, misbehavior, counter.clone()));
         }
     });
     let options = ConnectOptions { connect, tls: None, credentials: None, max_reply_bytes: 4 * 1024 * 1024 };
     (Session::open(&options, Duration::from_secs(15)).await.unwrap(), accepted)
 }
 
-async fn frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
+async fn read_frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
     let length = stream.read_i32().await?;
     let mut frame = vec![0; usize::try_from(length).unwrap_or_default()];
     stream.read_exact(&mut frame).await?;
@@ -47,8 +47,8 @@ fn framed(body: &[u8]) -> Vec<u8> {
     [&u32::try_from(body.len()).unwrap().to_be_bytes(), body].concat()
 }
 
-fn reply(number: [u8; 4], body: &[u8]) -> Vec<u8> {
-    framed(&[&number, &1_i64.to_be_bytes()[..], &0_i32.to_be_bytes(), body].concat())
+fn reply(xid: [u8; 4], body: &[u8]) -> Vec<u8> {
+    framed(&[&xid, &1_i64.to_be_bytes()[..], &0_i32.to_be_bytes(), body].concat())
 }
 
 /// A created event for a path of this length.
@@ -63,14 +63,14 @@ async fn serve(
     misbehavior: Misbehavior,
     accepted: Arc<AtomicU64>,
 ) -> std::io::Result<()> {
-    frame(&mut stream).await?;
+    read_frame(&mut stream).await?;
     let session =
         [&[0; 4][..], &15_000_i32.to_be_bytes(), &7_i64.to_be_bytes(), &16_i32.to_be_bytes(), &[1; 16], &[0]];
     stream.write_all(&framed(&session.concat())).await?;
     loop {
-        let request = frame(&mut stream).await?;
-        let number: [u8; 4] = request[..4].try_into().unwrap();
-        stream.write_all(&reply(number, &[0; 4])).await?;
+        let request = read_frame(&mut stream).await?;
+        let xid: [u8; 4] = request[..4].try_into().unwrap();
+        stream.write_all(&reply(xid, &[0; 4])).await?;
         // `addWatch`
         if request[4..8] == 106_i32.to_be_bytes() {
             break;
@@ -94,7 +94,7 @@ async fn serve(
         // The other 28 bytes are xid, zxid, error, type, state and the length of the path.
         Misbehavior::Event(length) => stream.write_all(&event(length - 28)).await?,
     }
-    while frame(&mut stream).await.is_ok() {}
+    while read_frame(&mut stream).await.is_ok() {}
     Ok(())
 }
 
@@ -154,7 +154,7 @@ async fn oversized_event_ends_the_connection() {
         let (session, _) = open_session(Misbehavior::Event(length)).await;
         let mut watch = session.watch().await.unwrap();
         let event = watch.next().await;
-        let received = matches!(event, WatchEvent::Znode { .. } | WatchEvent::Unreadable(_));
+        let received = matches!(event, WatchEvent::Znode { .. } | WatchEvent::InvalidPath(_));
         assert_eq!(received, accepted, "{length}");
     }
 }
