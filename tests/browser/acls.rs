@@ -1,5 +1,6 @@
 //! The form that replaces an ACL.
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::zookeeper;
 
@@ -9,7 +10,6 @@ use crate::helpers::{confirm_plan, open_screen, tab_to, wait_for_focus};
 
 const EDIT: &str = "[data-testid=acl-edit]";
 const NEW_ENTRY: &str = ".acl-entry:nth-child(2)";
-const ENTER: &str = "\u{e007}";
 
 #[tokio::test]
 async fn acl_is_replaced_by_keyboard() {
@@ -20,21 +20,21 @@ async fn acl_is_replaced_by_keyboard() {
     open_screen(&browser, &fixture.console, "tree?path=/access/config").await;
     browser.wait_until_enabled(EDIT, true).await;
     tab_to(&browser, EDIT).await;
-    browser.type_keys(ENTER).await;
+    browser.press_key(Key::Enter).await;
     tab_to(&browser, "[data-testid=acl-add]").await;
-    browser.type_keys(ENTER).await;
+    browser.press_key(Key::Enter).await;
     wait_for_focus(&browser, &format!("{NEW_ENTRY} select")).await;
-    browser.type_keys("\u{e004}ana\u{e004}sesame").await;
+    browser.type_keys(&format!("{0}ana{0}sesame", Key::Tab)).await;
     check_appearance(&browser, "acl").await;
     wait_for_focus(&browser, &format!("{NEW_ENTRY} [data-testid=acl-password]")).await;
-    browser.type_keys(ENTER).await;
+    browser.press_key(Key::Enter).await;
     wait_for_focus(&browser, "[data-testid=plan-reason]").await;
     confirm_plan(&browser, "ana reads the configuration", "config").await;
     wait_for_focus(&browser, "[data-testid=plan-close]").await;
-    browser.type_keys(ENTER).await;
+    browser.press_key(Key::Enter).await;
     tab_to(&browser, EDIT).await;
     let panel = "[data-testid=node-panel]";
-    browser.wait_for_text(panel, "the new entry", |text| text.contains("User ana")).await;
+    browser.wait_for_text(panel, "User ana").await;
     let acl = client.get_acl("/access/config").await.unwrap().0;
     assert_eq!((acl.len(), acl[1].auth_id().scheme()), (2, "digest"));
     browser.close().await;

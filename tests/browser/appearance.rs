@@ -1,10 +1,10 @@
 //! Checks every screen in two widths and two colour schemes, and saves screenshots.
 
-use harness::browser::{Browser, ColorScheme, SCREEN_WIDTHS};
+use harness::browser::{Browser, SCREEN_WIDTHS};
 use harness::{Fixture, Peer, zookeeper};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::helpers::{open_screen, plan_text, row_selector};
+use crate::helpers::{click_in_row, open_screen, plan_text};
 
 /// Visible controls without a label.
 const UNLABELLED: &str = "
@@ -54,45 +54,38 @@ async fn every_screen_fits_and_is_accessible() {
     }
 
     let (item, session) = create_sample_data(&connect, &kazoo).await;
-    let at = harness::console::encode_query;
-    let node = "/config/services/mail/limits";
     for (screen, name, shows) in [
-        ("overview".to_owned(), "overview", "1 deadlock"),
-        ("locks".to_owned(), "locks", "billing"),
-        ("locks?q=nothing".to_owned(), "locks-nothing-found", "No results"),
-        (format!("lock?path={}", at("/app/locks/billing")), "lock", "worker-1"),
-        (format!("lock?path={}", at("/app/locks/none")), "lock-none", "No lock at this path"),
-        ("queues".to_owned(), "queues", "thumbs"),
-        (format!("queue?path={}", at("/jobs/mail")), "queue", "receipt"),
-        (format!("queue?path={}&item={item}", at("/jobs/mail")), "item", "Viewing an item"),
-        ("tree".to_owned(), "tree", "config"),
-        (format!("tree?path={}", at(node)), "node", "per_minute"),
-        ("events".to_owned(), "events", "created"),
-        ("waits".to_owned(), "waits", "All waits"),
-        (format!("waits?session={session}"), "waits-session", "Held locks"),
-        ("sessions".to_owned(), "sessions", "worker-6"),
-        ("sessions?q=nothing".to_owned(), "sessions-nothing-found", "No results"),
-        (format!("session?id={session}"), "session", "Ephemeral znodes"),
-        ("session?id=0x1".to_owned(), "session-none", "Session not found"),
-        ("findings".to_owned(), "findings", "deadlock"),
-        ("findings?code=herd".to_owned(), "findings-none", "no more findings"),
+        ("overview", "overview", "1 deadlock"),
+        ("locks", "locks", "billing"),
+        ("locks?q=nothing", "locks-nothing-found", "No results"),
+        ("lock?path=/app/locks/billing", "lock", "worker-1"),
+        ("lock?path=/app/locks/none", "lock-none", "No lock at this path"),
+        ("queues", "queues", "thumbs"),
+        ("queue?path=/jobs/mail", "queue", "receipt"),
+        (&format!("queue?path=/jobs/mail&item={item}"), "item", "Viewing an item"),
+        ("tree", "tree", "config"),
+        ("tree?path=/config/services/mail/limits", "node", "per_minute"),
+        ("events", "events", "created"),
+        ("waits", "waits", "All waits"),
+        (&format!("waits?session={session}"), "waits-session", "Held locks"),
+        ("sessions", "sessions", "worker-6"),
+        ("sessions?q=nothing", "sessions-nothing-found", "No results"),
+        (&format!("session?id={session}"), "session", "Ephemeral znodes"),
+        ("session?id=0x1", "session-none", "Session not found"),
+        ("findings", "findings", "deadlock"),
+        ("findings?code=herd", "findings-none", "no more findings"),
     ] {
-        open_screen(&browser, &fixture.console, &screen).await;
-        browser.wait_for_text("main", shows, |text| text.contains(shows)).await;
+        open_screen(&browser, &fixture.console, screen).await;
+        browser.wait_for_text("main", shows).await;
         check_appearance(&browser, name).await;
     }
 
     open_screen(&browser, &fixture.console, "locks").await;
     browser.click("keys-button").await;
-    browser.wait_for_text("[data-testid=keys-sheet]", "the keys", |text| text.contains("Queues")).await;
+    browser.wait_for_text("[data-testid=keys-sheet]", "Queues").await;
     check_appearance(&browser, "keys").await;
     browser.click_selector("[data-testid=keys-sheet] button").await;
-    browser
-        .click_selector(&format!(
-            "{} [data-testid=release-button]",
-            row_selector("lock", "/app/locks/billing")
-        ))
-        .await;
+    click_in_row(&browser, "lock", "/app/locks/billing", "release-button").await;
     plan_text(&browser).await;
     check_appearance(&browser, "review").await;
     browser.close().await;
@@ -103,26 +96,19 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
     for width in SCREEN_WIDTHS {
         browser.set_width(width).await;
         // axe-core is slow, so each width is checked in one colour scheme.
-        let checked = if width == SCREEN_WIDTHS[0] { ColorScheme::Dark } else { ColorScheme::Light };
-        for (scheme, colours) in [(ColorScheme::Dark, "dark"), (ColorScheme::Light, "light")] {
+        let checked = if width == SCREEN_WIDTHS[0] { "dark" } else { "light" };
+        for scheme in ["dark", "light"] {
             browser.set_color_scheme(scheme).await;
-            browser.screenshot(&format!("{name}-{width}-{colours}")).await;
+            browser.screenshot(&format!("{name}-{width}-{scheme}")).await;
             if scheme == checked {
                 let problems = browser.accessibility_problems().await;
-                assert!(problems.is_empty(), "{name} at {width}, {colours}: {problems:#?}");
+                assert!(problems.is_empty(), "{name} at {width}, {scheme}: {problems:#?}");
             }
         }
         assert_eq!(browser.horizontal_overflow().await, 0, "{name} scrolls sideways at {width}");
-        assert_eq!(
-            browser.script(UNLABELLED).await,
-            json!([]),
-            "{name} at {width}: controls without a label"
-        );
-        assert_eq!(
-            browser.script(CLIPPED).await,
-            Value::Array(Vec::new()),
-            "{name} at {width}: text is cut off"
-        );
+        for (script, problem) in [(UNLABELLED, "controls without a label"), (CLIPPED, "text is cut off")] {
+            assert_eq!(browser.script(script).await, json!([]), "{name} at {width}: {problem}");
+        }
     }
     browser.set_width(SCREEN_WIDTHS[0]).await;
 }

@@ -1,40 +1,35 @@
 //! Actions that need the approval of a second person.
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::{ObjectState, zookeeper};
+use harness::{Console, ObjectState, zookeeper};
 use serde_json::json;
 
 use crate::appearance::check_appearance;
-use crate::helpers::{PLAN_DIALOG, open_as, start_with_users, wait_until_live};
+use crate::helpers::{
+    EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, open_as, start_with_users, wait_until_live,
+};
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";
-const RELEASE: &str = "[data-testid=lock-page] [data-testid=release-button]";
 const REQUEST: &str = "[data-testid=plan-request]";
 const CARD: &str = "[data-testid=approval]";
 const APPROVE: &str = "[data-testid=approval] [data-testid=approval-approve]";
-const EXECUTE: &str = "[data-testid=plan-execute]";
 
-/// Opens a lock as `ann`, and the approvals as another user.
-async fn open_two_browsers(
-    console: &harness::Console,
-    lock: &str,
-    second: &str,
-) -> Option<(Browser, Browser)> {
+/// Opens the lock as `ann`, and the approvals as another user.
+async fn open_two_browsers(console: &Console, approver: &str) -> Option<(Browser, Browser)> {
     let (ann, other) = (Browser::start().await?, Browser::start().await?);
-    open_as(&ann, console, "ann", &format!("lock?path={lock}")).await;
-    open_as(&other, console, second, "approvals").await;
+    open_as(&ann, console, "ann", "lock?path=/two/lock").await;
+    open_as(&other, console, approver, "approvals").await;
     Some((ann, other))
 }
 
 /// Requests approval to release the lock on the page, and returns the request's id.
 async fn request_approval(browser: &Browser, reason: &str) -> String {
-    browser.click_selector(RELEASE).await;
-    browser
-        .wait_for_text(PLAN_DIALOG, "that two people are needed", |text| text.contains("second person"))
-        .await;
+    browser.click_selector(RELEASE_BUTTON).await;
+    browser.wait_for_text(PLAN_DIALOG, "second person").await;
     browser.fill("plan-reason", reason).await;
     browser.fill("plan-confirm", "lock").await;
-    browser.wait_for_text(EXECUTE, "the request button", |text| text.contains("Ask for approval")).await;
+    browser.wait_for_text(EXECUTE, "Ask for approval").await;
     browser.click("plan-execute").await;
     browser.wait_for_attribute(REQUEST, "data-state", "waiting").await;
     browser.attribute(REQUEST, "data-id").await.unwrap_or_default()
@@ -50,22 +45,18 @@ async fn approved_release_is_executed_by_requester() {
         sessions.push(kazoo.create_client(name, "Lock", "/two/lock", json!({})).await);
     }
     kazoo.queue_up(&observer, "/two/lock", &["one", "two"]).await;
-    let Some((ann, eve)) = open_two_browsers(&fixture.console, "/two/lock", "eve").await else { return };
-    eve.wait_for_text("main", "that there are no requests", |text| text.contains("No pending approvals"))
-        .await;
+    let Some((ann, eve)) = open_two_browsers(&fixture.console, "eve").await else { return };
+    eve.wait_for_text("main", "No pending approvals").await;
 
     let id = request_approval(&ann, "stuck since the deployment").await;
     assert!(!ann.is_enabled(EXECUTE).await, "it is not approved yet");
-    let waits = ann.text(REQUEST).await;
-    assert!(waits.contains("another approver") && waits.contains("expires in"), "{waits}");
+    ann.wait_for_texts(REQUEST, &["another approver", "expires in"]).await;
     check_appearance(&ann, "sheet-waiting").await;
 
     // The other user sees the request without reloading.
     eve.wait_for_attribute(CARD, "data-id", &id).await;
-    let card = eve.text(CARD).await;
-    for part in ["ann", "stuck since the deployment", "/two/lock", "Effects", &sessions[0]] {
-        assert!(card.contains(part), "{part}: {card}");
-    }
+    eve.wait_for_texts(CARD, &["ann", "stuck since the deployment", "/two/lock", "Effects", &sessions[0]])
+        .await;
     let count = ".rail-item[href$=approvals] .rail-count";
     eve.wait_for_attribute(count, "title", "1 request waits for you").await;
     eve.wait_for_attribute("[data-testid=approval-now]", "data-changed", "false").await;
@@ -77,14 +68,12 @@ async fn approved_release_is_executed_by_requester() {
     zookeeper::wait_for_children(&observer, "/two/lock", 2).await;
 
     ann.wait_for_attribute(REQUEST, "data-state", "approved").await;
-    ann.wait_for_text(REQUEST, "name and reason", |text| text.contains("eve") && text.contains("seen by me"))
-        .await;
+    ann.wait_for_texts(REQUEST, &["eve", "seen by me"]).await;
     ann.wait_until_enabled(EXECUTE, true).await;
     ann.click("plan-execute").await;
-    ann.wait_for_attribute("[data-testid=plan-outcome]", "data-outcome", "done").await;
+    ann.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
     assert_eq!(kazoo.wait_for_state("two", ObjectState::Holding).await.session, sessions[1]);
-    eve.wait_for_text("main", "that there are no requests", |text| text.contains("No pending approvals"))
-        .await;
+    eve.wait_for_text("main", "No pending approvals").await;
     ann.close().await;
     eve.close().await;
 }
@@ -95,17 +84,14 @@ async fn rejection_shows_person_and_reason() {
     let Some(kazoo) = fixture.kazoo().await else { return };
     kazoo.create_client("one", "Lock", "/two/lock", json!({})).await;
     kazoo.hold("one").await;
-    let Some((ann, bob)) = open_two_browsers(&fixture.console, "/two/lock", "bob").await else { return };
+    let Some((ann, bob)) = open_two_browsers(&fixture.console, "bob").await else { return };
     let id = request_approval(&ann, "I am in a hurry").await;
     bob.wait_for_attribute(CARD, "data-id", &id).await;
     assert!(!bob.is_enabled("[data-testid=approval-reject]").await, "a rejection needs a reason");
     bob.fill("approval-why", "call the team first").await;
     bob.click("approval-reject").await;
     ann.wait_for_attribute(REQUEST, "data-state", "rejected").await;
-    ann.wait_for_text(REQUEST, "name and reason", |text| {
-        text.contains("bob") && text.contains("call the team")
-    })
-    .await;
+    ann.wait_for_texts(REQUEST, &["bob", "call the team"]).await;
     assert!(!ann.is_enabled(EXECUTE).await);
     ann.screenshot("sheet-rejected").await;
 
@@ -113,27 +99,26 @@ async fn rejection_shows_person_and_reason() {
     ann.fill("plan-reason", "the team agreed").await;
     ann.click("plan-execute").await;
     ann.wait_for_attribute(REQUEST, "data-state", "waiting").await;
-    ann.type_keys("\u{e00c}").await;
+    ann.press_key(Key::Escape).await;
     ann.wait_until_gone(PLAN_DIALOG).await;
     ann.open(&fixture.console.url("/c/test/approvals")).await;
     wait_until_live(&ann).await;
-    let own = format!("{CARD}[data-state=waiting]");
-    ann.wait_for_text(&own, "the reason", |text| text.contains("the team agreed")).await;
+    let waiting = format!("{CARD}[data-state=waiting]");
+    ann.wait_for_text(&waiting, "the team agreed").await;
     assert!(
-        !ann.is_enabled(&format!("{own} [data-testid=approval-approve]")).await,
+        !ann.is_enabled(&format!("{waiting} [data-testid=approval-approve]")).await,
         "users cannot approve their own requests"
     );
 
     // Approved while the dialog is closed.
-    let waiting = format!("{CARD}[data-state=waiting]");
-    bob.wait_for_text(&waiting, "the other request", |text| text.contains("the team agreed")).await;
+    bob.wait_for_text(&waiting, "the team agreed").await;
     bob.click_selector(&format!("{waiting} [data-testid=approval-approve]")).await;
     let approved = format!("{CARD}[data-state=approved]");
     ann.click_selector(&format!("{approved} [data-testid=approval-open]")).await;
     ann.wait_for_attribute(REQUEST, "data-state", "approved").await;
     ann.fill("plan-confirm", "lock").await;
     ann.click("plan-execute").await;
-    ann.wait_for_attribute("[data-testid=plan-outcome]", "data-outcome", "done").await;
+    ann.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
     ann.close().await;
     bob.close().await;
 }
@@ -147,7 +132,7 @@ async fn changed_lock_cannot_be_approved() {
         kazoo.create_client(name, "Lock", "/two/lock", json!({})).await;
     }
     kazoo.queue_up(&observer, "/two/lock", &["one", "two"]).await;
-    let Some((ann, eve)) = open_two_browsers(&fixture.console, "/two/lock", "eve").await else { return };
+    let Some((ann, eve)) = open_two_browsers(&fixture.console, "eve").await else { return };
     let id = request_approval(&ann, "stuck since the deployment").await;
     eve.wait_for_attribute(CARD, "data-id", &id).await;
     eve.wait_until_enabled(APPROVE, true).await;

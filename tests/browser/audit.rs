@@ -39,15 +39,6 @@ async fn release(
     executed.audit_id
 }
 
-async fn wait_for_entries(browser: &Browser, wanted: &[&str]) {
-    browser
-        .wait_for(&format!("the entries are {wanted:?}"), async || {
-            let found = browser.attributes(ROW, "data-id").await;
-            if found == wanted { Ok(()) } else { Err(found) }
-        })
-        .await;
-}
-
 #[tokio::test]
 async fn audit_entries_are_filtered_opened_and_exported() {
     let Some(fixture) = Fixture::start().await else { return };
@@ -55,7 +46,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     let console = &fixture.console;
     let client = fixture.client().await;
     open_screen(&browser, console, "audit").await;
-    browser.wait_for_text("main", "an empty log", |text| text.contains("No actions yet")).await;
+    browser.wait_for_text("main", "No actions yet").await;
     check_appearance(&browser, "empty-audit").await;
 
     let locks = json!({
@@ -73,59 +64,38 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     assert_eq!(refused.status, 404);
 
     // The page updates itself.
-    browser
-        .wait_for("four entries", async || {
-            let ids = browser.attributes(ROW, "data-id").await;
-            if ids.len() == 4 { Ok(()) } else { Err(ids) }
-        })
-        .await;
+    browser.wait_for_count(ROW, 4).await;
     let outcomes = browser.attributes(ROW, "data-outcome").await;
     assert_eq!(outcomes, ["refused", "done", "done", "done"]);
-    let text = browser.text("main").await;
-    for reported in ["OPS-4711", "held by a worker", "Release", "Recipes", "loopback", "refused"] {
-        assert!(text.contains(reported), "{reported}: {text}");
-    }
+    let texts = ["OPS-4711", "held by a worker", "Release", "Recipes", "loopback", "refused"];
+    browser.wait_for_texts("main", &texts).await;
     check_appearance(&browser, "audit").await;
 
     browser.fill("filter", "ops-4711").await;
-    wait_for_entries(&browser, &[&first]).await;
-    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.wait_for_attributes(ROW, "data-id", &[&first]).await;
+    browser.press_key(Key::Escape).await;
     browser.click_selector(".audit-filters .segment:nth-child(3)").await;
-    browser
-        .wait_for("only refused actions", async || {
-            let outcomes = browser.attributes(ROW, "data-outcome").await;
-            if outcomes == ["refused"] { Ok(()) } else { Err(outcomes) }
-        })
-        .await;
+    browser.wait_for_attributes(ROW, "data-outcome", &["refused"]).await;
     let address = browser.script("return location.search").await;
     assert_eq!(address, json!("?outcome=refused"));
     open_screen(&browser, console, &format!("audit?kind=release&path={}", encode_query("/billing/locks")))
         .await;
-    wait_for_entries(&browser, &[&second, &first]).await;
+    browser.wait_for_attributes(ROW, "data-id", &[&second, &first]).await;
     browser.click("audit-chip-path").await;
-    wait_for_entries(&browser, &[&second, &first]).await;
+    browser.wait_for_attributes(ROW, "data-id", &[&second, &first]).await;
     open_screen(&browser, console, "audit?to=2020-01-01").await;
-    browser.wait_for_text("main", "no results", |text| text.contains("No results")).await;
+    browser.wait_for_text("main", "No results").await;
 
     open_screen(&browser, console, "audit?kind=release").await;
-    wait_for_entries(&browser, &[&second, &first]).await;
+    browser.wait_for_attributes(ROW, "data-id", &[&second, &first]).await;
     browser.type_keys(&format!("jj{}", Key::Enter)).await;
     browser.wait_for_attribute(ENTRY, "data-id", &first).await;
-    let reported = browser.wait_for_text(ENTRY, "all details", |text| text.contains("OPS-4711")).await;
-    for part in [
-        "Delete",
-        "/billing/locks/invoices",
-        "billing-7",
-        "czxid",
-        "Before the action",
-        "started",
-        "finished",
-    ] {
-        assert!(reported.contains(part), "{part}: {reported}");
-    }
+    browser.wait_for_texts(ENTRY, &["OPS-4711", "Delete", "/billing/locks/invoices", "billing-7"]).await;
+    let reported =
+        browser.wait_for_texts(ENTRY, &["czxid", "Before the action", "started", "finished"]).await;
     assert!(reported.contains("<b>at three</b>"), "the reason is shown as text: {reported}");
     check_appearance(&browser, "audit-entry").await;
-    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone(ENTRY).await;
 
     let href = browser.attribute("[data-testid=export-json]", "href").await.unwrap();

@@ -38,10 +38,10 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser.fill("item-filter", "POISON").await;
     wait_for_rows(&browser, "item", &[&items[0], &items[2], &items[3]]).await;
     click_in_row(&browser, "item", &items[0], "item-mark").await;
-    browser.wait_for_text("[data-testid=bulk-count]", "one mark", |text| text == "1 selected").await;
+    browser.wait_for_exact_text("[data-testid=bulk-count]", "1 selected").await;
     browser.script(&format!("document.querySelector({:?}).focus()", row_selector("item", &items[3]))).await;
     browser.type_keys("X").await;
-    browser.wait_for_text("[data-testid=bulk-count]", "a range", |text| text == "3 selected").await;
+    browser.wait_for_exact_text("[data-testid=bulk-count]", "3 selected").await;
 
     browser.click("bulk-dead_letter").await;
     browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
@@ -52,7 +52,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser.fill("bulk-confirm", "3").await;
     browser.click("bulk-execute").await;
     browser.wait_for_attribute(PROGRESS, "data-state", "done").await;
-    browser.wait_for_text("[data-testid=bulk-done]", "three items", |text| text == "3").await;
+    browser.wait_for_exact_text("[data-testid=bulk-done]", "3").await;
     assert_eq!(browser.count("[data-testid=bulk-result]").await, 3);
     check_appearance(&browser, "bulk-done").await;
     browser.click("bulk-close").await;
@@ -60,28 +60,24 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     assert_eq!(zookeeper::wait_for_children(&observer, ENTRIES, 1).await, [items[1].as_str()]);
 
     open_screen(&browser, &fixture.console, &format!("queue?path={DEAD_LETTERS}")).await;
-    let letters = browser
-        .wait_for("three letters", async || match row_paths(&browser, "item").await {
-            letters if letters.len() == 3 => Ok(letters),
-            letters => Err(letters),
-        })
-        .await;
+    browser.wait_for_count("[data-testid=item-row]", 3).await;
+    let letters = row_paths(&browser, "item").await;
     let first = row_selector("item", &letters[0]);
     let preview = browser.text(&format!("{first} .c-preview")).await;
     assert_eq!(preview, "they break the worker");
     browser.click_selector(&format!("{first} .c-name")).await;
-    browser.wait_for_text("[data-testid=letter]", "the original path", |text| text.contains(&items[0])).await;
+    browser.wait_for_text("[data-testid=letter]", &items[0]).await;
 
     check_appearance(&browser, "letters").await;
     browser.click("mark-all").await;
-    browser.wait_for_text("[data-testid=bulk-count]", "three marks", |text| text == "3 selected").await;
+    browser.wait_for_exact_text("[data-testid=bulk-count]", "3 selected").await;
     browser.click("bulk-replay").await;
     browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
     browser.fill("bulk-reason", "the worker is mended").await;
     browser.fill("bulk-confirm", "3").await;
     browser.click("bulk-execute").await;
     browser.wait_for_attribute(PROGRESS, "data-state", "done").await;
-    browser.wait_for_text("[data-testid=bulk-done]", "three items", |text| text == "3").await;
+    browser.wait_for_exact_text("[data-testid=bulk-done]", "3").await;
     let mut back = Vec::new();
     for name in zookeeper::wait_for_children(&observer, ENTRIES, 4).await {
         let data = observer.get_data(&format!("{ENTRIES}/{name}")).await.unwrap().0;

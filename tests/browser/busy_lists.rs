@@ -6,7 +6,6 @@ use futures::future::join_all;
 use harness::Fixture;
 use harness::browser::Browser;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, create_sequential};
-use serde_json::Value;
 use zookeeper_client::Client;
 
 use crate::helpers::{open_screen, row_selector};
@@ -73,12 +72,9 @@ async fn only_change_after_pause_is_highlighted() {
     browser.find(&row_selector("queue", "/calm/queue")).await;
     browser.script(RECORD_HIGHLIGHTS).await;
     let seen = async |depth: &str| {
-        browser.wait_for_text("[data-testid=queue-row] .c-depth", depth, |text| text.trim() == depth).await;
+        browser.wait_until_text("[data-testid=queue-row] .c-depth", depth, |text| text.trim() == depth).await;
         tokio::time::sleep(Duration::from_millis(1_500)).await;
-        let seen = browser.script("return window.glowed").await;
-        let turns: Vec<f64> =
-            seen["turns"].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
-        (turns, seen["glows"].as_u64().expect("a number") as usize)
+        browser.script_as::<(Vec<f64>, usize)>("return [window.glowed.turns, window.glowed.glows]").await
     };
     // A new row is not highlighted either.
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -127,9 +123,7 @@ async fn busy_list_is_reordered_once_a_second() {
     let took = started.elapsed();
     browser
         .wait_for("locks with waiters are first", async || {
-            let waiters = browser.script(READ_WAITERS).await;
-            let numbers: Vec<u64> =
-                waiters.as_array().into_iter().flatten().filter_map(Value::as_u64).collect();
+            let numbers: Vec<u64> = browser.script_as(READ_WAITERS).await;
             let first = numbers.iter().take_while(|waiters| **waiters > 0).count();
             if first == LOCKS / 3 && numbers[first..].iter().all(|waiters| *waiters == 0) {
                 Ok(())
@@ -139,10 +133,8 @@ async fn busy_list_is_reordered_once_a_second() {
         })
         .await;
 
-    let seen = browser.script("return window.busy").await;
-    let turned: Vec<f64> =
-        seen["turned"].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
-    let max_new = seen["max_new"].as_u64().expect("rows entered");
+    let turned: Vec<f64> = browser.script_as("return window.busy.turned").await;
+    let max_new: u64 = browser.script_as("return window.busy.max_new").await;
     assert!((1..=MAX_NEW_ROWS_PER_FRAME).contains(&max_new), "{max_new} new rows in one frame");
     // Count changes within half a second as one.
     let turns = 1 + turned.windows(2).filter(|pair| pair[1] - pair[0] > 500.0).count();

@@ -8,10 +8,11 @@ use harness::proxy::Proxy;
 use serde_json::json;
 
 use crate::FIXTURE;
-use crate::helpers::{EXECUTE, PLAN_DIALOG, open_screen, plan_text, row_selector, wait_until_live};
+use crate::helpers::{
+    CONNECTION_STATE, EXECUTE, PLAN_DIALOG, close_plan, open_screen, plan_text, row_selector, wait_until_live,
+};
 
 const LOCK: &str = "/connection/lock";
-const STATE: &str = "[data-testid=connection-state]";
 
 #[tokio::test]
 async fn lost_connection_is_shown_and_recovers() {
@@ -35,26 +36,18 @@ async fn lost_connection_is_shown_and_recovers() {
 
     // ZooKeeper is unreachable.
     proxy.cut();
-    browser.wait_for_attribute(STATE, "data-state", "stale").await;
+    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "stale").await;
     browser.wait_until_enabled(&button, false).await;
-    let reason = browser.attribute(&format!("{} .action", row_selector("lock", LOCK)), "title").await;
-    assert!(
-        reason
-            .as_ref()
-            .is_some_and(|reason| reason.starts_with("Not available while the connection is “stale")),
-        "{reason:?}"
-    );
+    let reason =
+        browser.attribute(&format!("{} .action", row_selector("lock", LOCK)), "title").await.unwrap();
+    assert!(reason.starts_with("Not available while the connection is “stale"), "{reason}");
     let shown = browser.text(&row_selector("lock", LOCK)).await;
     assert!(shown.contains("ann") && shown.contains("bob"), "the last known state is still shown: {shown}");
     assert_eq!(browser.count(".app.stale").await, 1, "the page is marked as stale");
     kazoo.release("ann").await.unwrap();
     proxy.heal();
     wait_until_live(&browser).await;
-    browser
-        .wait_for_text(&format!("{} .c-holder", row_selector("lock", LOCK)), "the current holder", |text| {
-            text == "bob"
-        })
-        .await;
+    browser.wait_for_exact_text(&format!("{} .c-holder", row_selector("lock", LOCK)), "bob").await;
     browser.wait_until_enabled(&button, true).await;
 
     // An open plan dialog is disabled too.
@@ -67,18 +60,15 @@ async fn lost_connection_is_shown_and_recovers() {
     browser.wait_until_enabled(EXECUTE, true).await;
     proxy.cut();
     browser.wait_until_enabled(EXECUTE, false).await;
-    browser
-        .wait_for_text(PLAN_DIALOG, "why", |text| text.contains("Not available while the connection is"))
-        .await;
+    browser.wait_for_text(PLAN_DIALOG, "Not available while the connection is").await;
     proxy.heal();
     browser.wait_until_enabled(EXECUTE, true).await;
-    browser.click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]")).await;
-    browser.wait_until_gone(PLAN_DIALOG).await;
+    close_plan(&browser).await;
 
     // The console is down.
     console.kill();
-    browser.wait_for_attribute(STATE, "data-state", "lost").await;
-    browser.wait_for_text(STATE, "the age of the data", |text| text.contains("disconnected · stale")).await;
+    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "lost").await;
+    browser.wait_for_text(CONNECTION_STATE, "disconnected · stale").await;
     browser.wait_until_enabled(&button, false).await;
     assert!(
         browser.text(&row_selector("lock", LOCK)).await.contains("bob"),
@@ -92,7 +82,7 @@ async fn lost_connection_is_shown_and_recovers() {
 
     // The network is down.
     browser.set_offline(true).await;
-    browser.wait_for_attribute(STATE, "data-state", "offline").await;
+    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "offline").await;
     browser.wait_until_enabled(&button, false).await;
     browser.set_offline(false).await;
     wait_until_live(&browser).await;

@@ -2,12 +2,12 @@
 
 use harness::browser::{Browser, BrowserOptions};
 use harness::malicious_site::MaliciousSite;
-use harness::{Console, User, zookeeper};
+use harness::{Console, Fixture, User, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::{Action, SessionId, Target, Zxid};
 
 use crate::FIXTURE;
-use crate::helpers::{short_pause, sign_in, start_with_users_and, wait_until_live};
+use crate::helpers::{short_pause, sign_in, wait_until_live};
 
 /// Tries to use the console at `base`, and returns the result of each attempt.
 const ATTACK_PAGE: &str = r#"<!doctype html><title>cats</title><body><script>
@@ -66,15 +66,23 @@ async function attack(base, digest) {
 }
 </script>"#;
 
+const SAME_ORIGIN_REQUESTS: &str = "
+    const post = {method: 'POST', headers: {'x-zooscope': '1', 'content-type': 'application/json'}, body: '{}'};
+    const status = (url, options) => fetch(url, options).then(response => response.status);
+    const stream = new Promise(resolve => {
+        const socket = new WebSocket(`ws://${location.host}/api/v1/clusters/test/stream`, 'zooscope.v1.json');
+        socket.onopen = () => resolve('open');
+        socket.onerror = () => resolve('refused');
+    });
+    Promise.all([status('/api/v1/clusters'), status('/api/v1/freeze', post), stream])
+        .then(done, error => done(String(error)));";
+
 #[tokio::test]
 async fn dns_rebinding_is_refused() {
     let Some(fixture) = FIXTURE.get().await else { return };
     let names = ["evil.test", "127.0.0.1.evil.test", "localhost.evil.test"];
-    let Some(browser) =
-        Browser::start_with(BrowserOptions { local_hostnames: &names, ..BrowserOptions::default() }).await
-    else {
-        return;
-    };
+    let options = BrowserOptions { local_hostnames: &names, ..BrowserOptions::default() };
+    let Some(browser) = Browser::start_with(options).await else { return };
     let port = fixture.console.address().rsplit_once(':').unwrap().1;
     for name in names {
         for path in ["/", "/c/test/locks", "/login", "/api/v1/clusters", "/healthz", "/metrics", "/nowhere"] {
@@ -82,27 +90,11 @@ async fn dns_rebinding_is_refused() {
             let status =
                 browser.script("return performance.getEntriesByType('navigation')[0].responseStatus").await;
             assert_eq!(status, json!(421), "{name}{path}");
-            let shown = browser.script("return document.documentElement.outerHTML").await;
-            let shown = shown.as_str().unwrap();
+            let shown: String = browser.script_as("return document.documentElement.outerHTML").await;
             assert!(shown.contains("foreign_host") && !shown.contains(name), "nothing is served: {shown}");
         }
         // For the browser this is a same-origin request.
-        let asked = browser
-            .client()
-            .execute_async(
-                "const done = arguments[0];
-                 const post = {method: 'POST', headers: {'x-zooscope': '1', 'content-type': 'application/json'}, body: '{}'};
-                 const stream = new Promise(resolve => {
-                     const one = new WebSocket(`ws://${location.host}/api/v1/clusters/test/stream`, 'zooscope.v1.json');
-                     one.onopen = () => resolve('open'); one.onerror = () => resolve('refused');
-                 });
-                 Promise.all([fetch('/api/v1/clusters').then(a => a.status), fetch('/api/v1/freeze', post).then(a => a.status), stream])
-                     .then(done, error => done(String(error)));",
-                Vec::new(),
-            )
-            .await
-            .unwrap();
-        assert_eq!(asked, json!([421, 421, "refused"]), "{name}");
+        assert_eq!(browser.async_script(SAME_ORIGIN_REQUESTS).await, json!([421, 421, "refused"]), "{name}");
     }
     // The right name still works in this browser.
     browser.clear_console_errors().await;
@@ -113,17 +105,13 @@ async fn dns_rebinding_is_refused() {
 
 #[tokio::test]
 async fn malicious_page_cannot_use_operator_session() {
-    let Some(fixture) = start_with_users_and("allowed_hosts = ['console.example.test']\n", "").await else {
-        return;
-    };
+    let hosts = "allowed_hosts = ['console.example.test']\n";
+    let Some(fixture) = Fixture::start_with_users(hosts, "", "").await else { return };
     let console = &fixture.console;
     let Some(kazoo) = fixture.kazoo().await else { return };
     let names = ["*.example.test", "evil.test"];
-    let Some(browser) =
-        Browser::start_with(BrowserOptions { local_hostnames: &names, record_network: true }).await
-    else {
-        return;
-    };
+    let options = BrowserOptions { local_hostnames: &names, record_network: true };
+    let Some(browser) = Browser::start_with(options).await else { return };
     let observer = fixture.client().await;
     kazoo.create_client("w", "Lock", "/app/locks/billing", json!({})).await;
     kazoo.hold("w").await;
@@ -144,9 +132,8 @@ async fn malicious_page_cannot_use_operator_session() {
             let digest = plan_digest(console, &holder, &observer).await;
             browser.network_events().await;
             browser.open(&hostile.url(page)).await;
-            let attack = "const done = arguments[2]; attack(arguments[0], arguments[1]).then(done, error => done(String(error)));";
-            let given = vec![json!(base), json!(digest)];
-            let results = browser.client().execute_async(attack, given).await.unwrap();
+            let attack = format!("attack({base:?}, {digest:?}).then(done, error => done(String(error)))");
+            let results = browser.async_script(&attack).await;
             short_pause().await;
             assert!(results.is_object(), "{what}: {results}");
             for (name, result) in results.as_object().unwrap() {
@@ -192,7 +179,7 @@ async fn assert_unharmed(console: &Console, browser: &Browser, base: &str, what:
     assert_eq!(known["frozen"], Value::Null, "{what}");
     // Don't wait for the stream: the browser delays it after the refused attempts.
     browser.open(&format!("{base}/c/test/locks")).await;
-    browser.wait_for_text("[data-testid=person]", "the user", |text| text.contains("ann")).await;
+    browser.wait_for_text("[data-testid=person]", "ann").await;
 }
 
 /// Counts the POST requests to the console.

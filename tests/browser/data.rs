@@ -2,12 +2,14 @@
 
 use std::io::{Read as _, Write as _};
 
+use fantoccini::key::Key;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use harness::Fixture;
 use harness::browser::Browser;
 use harness::zookeeper::{self, Options, options};
+use serde_json::json;
 
 use crate::helpers::{open_screen, wait_for_focus};
 
@@ -56,27 +58,22 @@ async fn data_is_decoded_and_loaded_in_parts() {
     let open = async |name: &str| open_screen(&browser, console, &format!("tree?path=/data/{name}")).await;
 
     open("gzip").await;
-    browser.wait_for_text(DATA, "indented JSON", |text| text.contains("  \"max_batch\": 500")).await;
+    browser.wait_for_text(DATA, "  \"max_batch\": 500").await;
     assert_eq!(browser.text(LAYERS).await, "gzip → JSON");
     open("nested").await;
-    browser.wait_for_text(LAYERS, "a million levels", |text| text == "gzip → JSON").await;
-    browser.wait_for_text(REST, "that there is more", |text| text.contains("Only the beginning")).await;
+    browser.wait_for_exact_text(LAYERS, "gzip → JSON").await;
+    browser.wait_for_text(REST, "Only the beginning").await;
     open("bomb").await;
-    browser.wait_for_text(REST, "the limit", |text| text.contains("At most 8 MiB")).await;
+    browser.wait_for_text(REST, "At most 8 MiB").await;
     open("large-bomb").await;
-    browser.wait_for_text(LAYERS, "the text", |text| text == "gzip → text").await;
+    browser.wait_for_exact_text(LAYERS, "gzip → text").await;
 
     open("long").await;
-    browser.wait_for_text(REST, "that there is more", |text| text.contains("Only the beginning")).await;
+    browser.wait_for_text(REST, "Only the beginning").await;
     let ends = format!("return document.querySelector({DATA:?}).textContent.endsWith('the end')");
     assert_eq!(browser.script(&ends).await, false);
     browser.click("show-more").await;
-    browser
-        .wait_for("all data is shown", async || {
-            let ends = browser.script(&ends).await;
-            if ends == true { Ok(()) } else { Err(ends) }
-        })
-        .await;
+    browser.wait_for_script(&ends, json!(true)).await;
     let link = browser.attribute("[data-testid=download]", "href").await.unwrap();
     let download = console.get(link.trim_start_matches("/api/v1")).await;
     assert!(download.text == long, "{}", download.text.len());
@@ -84,7 +81,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
     assert!(!console.log().contains("panicked"), "{}", console.log());
     open("chinese").await;
     browser.click_selector("[data-testid=charset] option[value=GB18030]").await;
-    browser.wait_for_text(DATA, "the text", |text| text == "中文").await;
+    browser.wait_for_exact_text(DATA, "中文").await;
     browser.close().await;
 }
 
@@ -100,7 +97,7 @@ pub(crate) async fn export_dialog_offers_download_and_command() {
     open_screen(&browser, &fixture.console, "tree?path=/app").await;
     browser.click("export").await;
     let dialog = "[data-testid=export-dialog]";
-    browser.wait_for_text(dialog, "the size", |text| text.contains("3 znodes, 8 B")).await;
+    browser.wait_for_text(dialog, "3 znodes, 8 B").await;
     let address = "/api/v1/clusters/test/export?path=/app";
     let command = format!("curl -fsSOJ '{}'", fixture.console.url(address));
     assert!(browser.text(dialog).await.contains(&command), "{}", browser.text(dialog).await);
@@ -113,7 +110,7 @@ pub(crate) async fn export_dialog_offers_download_and_command() {
     let mut lines = String::new();
     GzDecoder::new(&*file).read_to_string(&mut lines).unwrap();
     assert_eq!(lines.lines().count(), 5);
-    browser.type_keys("\u{e00c}").await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone(dialog).await;
     wait_for_focus(&browser, "[data-testid=export]").await;
     browser.close().await;

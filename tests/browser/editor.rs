@@ -48,13 +48,13 @@ async fn changes_of_two_users_are_merged() {
     let data = Bytes(json(500, 5, 3000).into_bytes());
     fixture.console.execute_action(&Action::SetData(SetData { target, data })).await;
     let wanted = "saved version 1 while you were editing version 0";
-    browser.wait_for_text(CONFLICT, "who saved it", |text| text.contains(wanted)).await;
+    browser.wait_for_text(CONFLICT, wanted).await;
     assert_eq!(browser.count("[data-testid=use-yours]").await, 1, "one line was changed by both");
     assert!(!browser.is_enabled(REVIEW).await, "no version is chosen");
     check_appearance(&browser, "editor-conflict").await;
 
     browser.click("use-yours").await;
-    browser.wait_for_text(DIFF, "your changes", |text| text.contains(r#""timeout_ms":5000"#)).await;
+    browser.wait_for_text(DIFF, r#""timeout_ms":5000"#).await;
     browser.click("editor-review").await;
     confirm_plan(&browser, "both are needed", "").await;
     browser.click("plan-close").await;
@@ -98,7 +98,7 @@ async fn character_set_does_not_damage_edited_bytes() {
     fixture.console.wait_for_znode(PATH).await;
     open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
     browser.click_selector("[data-testid=charset] option[value=GB18030]").await;
-    browser.wait_for_text("pre.data", "the text", |text| text == "中").await;
+    browser.wait_for_exact_text("pre.data", "中").await;
     browser.click("edit-button").await;
     browser.find(TEXT).await;
     assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");

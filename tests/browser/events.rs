@@ -3,6 +3,7 @@
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::zookeeper;
+use serde_json::json;
 
 use crate::FIXTURE;
 use crate::helpers::{confirm_plan, open_screen, row_paths, short_pause, tab_to, wait_for_rows};
@@ -23,20 +24,13 @@ async fn events_are_filtered_and_paused() {
     wait_for_newest(&browser, "/events/a", "deleted").await;
 
     browser.fill("filter", "path:/events/** type:deleted").await;
-    browser
-        .wait_for("only deletions", async || {
-            let kinds = browser.attributes("[data-testid=event-row]", "data-kind").await;
-            if kinds == ["deleted"] { Ok(()) } else { Err(kinds) }
-        })
-        .await;
+    browser.wait_for_attributes("[data-testid=event-row]", "data-kind", &["deleted"]).await;
     browser.wait_for_attribute(".segments .segment:nth-child(3)", "aria-pressed", "true").await;
     browser.click_selector(".segments .segment:nth-child(1)").await;
     wait_for_newest(&browser, "/events/a", "deleted").await;
     assert!(browser.count("[data-testid=event-row]").await >= 3);
     browser.fill("filter", "path:/events/** type:exploded").await;
-    browser
-        .wait_for_text("main", "an unknown type", |text| text.contains("Not understood: type:exploded"))
-        .await;
+    browser.wait_for_text("main", "Not understood: type:exploded").await;
     browser.fill("filter", "path:/events/**").await;
     wait_for_newest(&browser, "/events/a", "deleted").await;
 
@@ -48,7 +42,7 @@ async fn events_are_filtered_and_paused() {
         zookeeper::put(&client, &format!("/events/new-{number}"), b"").await;
         zookeeper::put(&client, &format!("/eventless/new-{number}"), b"").await;
     }
-    browser.wait_for_text(NEW_EVENTS, "the number of new events", |text| text == "5 new events").await;
+    browser.wait_for_exact_text(NEW_EVENTS, "5 new events").await;
     short_pause().await;
     assert_eq!(browser.text(NEW_EVENTS).await, "5 new events");
     assert_eq!(row_paths(&browser, "event").await, before);
@@ -57,7 +51,7 @@ async fn events_are_filtered_and_paused() {
     assert_eq!(browser.text(NEW_EVENTS).await, "");
 
     browser.click_selector("[data-testid=event-row]").await;
-    browser.wait_for_text("[data-testid=node-panel]", "the znode", |text| text.contains("Stat")).await;
+    browser.wait_for_text("[data-testid=node-panel]", "Stat").await;
     assert!(browser.location().await.contains("/events/new-4"));
     browser.close().await;
 }
@@ -78,10 +72,10 @@ async fn change_event_opens_its_diff() {
     open_screen(&browser, &fixture.console, "events?q=path:/changes/**%20type:changed").await;
     wait_for_rows(&browser, "event", &[PATH, PATH]).await;
     tab_to(&browser, "[data-testid=event-row]:nth-child(2)").await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     let is_first_change =
         |text: &str| text.contains("max=1") && text.contains("max=2") && !text.contains("max=3");
-    browser.wait_for_text(CHANGE, "the first change", is_first_change).await;
+    browser.wait_until_text(CHANGE, "the first change", is_first_change).await;
     browser
         .wait_for("the change is in view", async || {
             let top = format!("return document.querySelector({CHANGE:?}).getBoundingClientRect().top");
@@ -94,33 +88,20 @@ async fn change_event_opens_its_diff() {
     confirm_plan(&browser, "the first limit was right", "").await;
     browser.click("plan-close").await;
     assert_eq!(client.get_data(PATH).await.unwrap().0, b"max=1\nmin=0\n");
-    browser
-        .wait_for_text("[data-testid=earlier-values]", "the new version", |text| text.contains("Version 3"))
-        .await;
+    browser.wait_for_text("[data-testid=earlier-values]", "Version 3").await;
 
     // The diff stays when the znode is deleted.
     client.delete(PATH, None).await.unwrap();
     let panel = "[data-testid=node-panel]";
-    browser.wait_for_text(panel, "the deletion", |text| text.contains("Znode not found")).await;
-    browser.wait_for_text(CHANGE, "the first change", is_first_change).await;
+    browser.wait_for_text(panel, "Znode not found").await;
+    browser.wait_until_text(CHANGE, "the first change", is_first_change).await;
     open_screen(&browser, &fixture.console, &format!("tree?path={PATH}&change=1")).await;
-    browser
-        .wait_for_text("[data-testid=change-missing]", "the reason", |text| text.contains("no longer has"))
-        .await;
+    browser.wait_for_text("[data-testid=change-missing]", "no longer has").await;
     browser.close().await;
 }
 
 async fn wait_for_newest(browser: &Browser, path: &str, kind: &str) {
-    browser
-        .wait_for(&format!("{path} was {kind}"), async || {
-            let row = "[data-testid=event-row]";
-            let (at, what) =
-                (browser.attribute(row, "data-path").await, browser.attribute(row, "data-kind").await);
-            if (at.as_deref(), what.as_deref()) == (Some(path), Some(kind)) {
-                Ok(())
-            } else {
-                Err((at, what))
-            }
-        })
-        .await;
+    let script = "const row = document.querySelector('[data-testid=event-row]');
+        return row && [row.dataset.path, row.dataset.kind]";
+    browser.wait_for_script(script, json!([path, kind])).await;
 }

@@ -21,14 +21,11 @@ async fn link_opens_console_with_warning_and_next_steps() {
     browser.open(&console.wait_for_word("?key=", 0).await).await;
     wait_until_live(&browser).await;
     assert_eq!(browser.location().await, "/a/b/c/default/overview");
-    browser
-        .wait_for_text("[data-testid=first-look]", "the warning", |text| text.contains("not encrypted"))
-        .await;
+    browser.wait_for_text("[data-testid=first-look]", "not encrypted").await;
     check_appearance(&browser, "first-look").await;
 
     press(&browser, "enable-actions").await;
-    let lines =
-        browser.wait_for_text("[data-testid=config-lines]", "the lines", |text| text.contains("HASH")).await;
+    let lines = browser.wait_for_text("[data-testid=config-lines]", "HASH").await;
     check_appearance(&browser, "enable-actions").await;
     let authority = CertificateAuthority::new();
     let files = authority.issue_certificate("127.0.0.1");

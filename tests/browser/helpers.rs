@@ -1,6 +1,5 @@
 //! Steps that many browser tests share.
 
-use std::fmt::Debug;
 use std::time::Duration;
 
 use fantoccini::key::Key;
@@ -13,6 +12,8 @@ use harness::{Console, Fixture};
 /// Half of the changes must appear within this time, even on a busy machine. Polling would take longer.
 const MAX_MEDIAN: Duration = Duration::from_millis(500);
 
+pub(crate) const CONNECTION_STATE: &str = "[data-testid=connection-state]";
+pub(crate) const RELEASE_BUTTON: &str = "[data-testid=lock-page] [data-testid=release-button]";
 pub(crate) const EXECUTE: &str = "[data-testid=plan-execute]";
 /// Shown if the plan has changed since the dialog was opened.
 pub(crate) const CHANGED: &str = "[data-testid=plan-changed]";
@@ -20,12 +21,12 @@ pub(crate) const OUTCOME: &str = "[data-testid=plan-outcome]";
 pub(crate) const PLAN_DIALOG: &str = "[data-testid=plan-dialog]";
 
 pub(crate) async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
-    browser.open(&console.url(&format!("/c/{}/{screen}", CLUSTER))).await;
+    browser.open(&console.url(&format!("/c/{CLUSTER}/{screen}"))).await;
     wait_until_live(browser).await;
 }
 
 pub(crate) async fn wait_until_live(browser: &Browser) {
-    browser.wait_for_attribute("[data-testid=connection-state]", "data-state", "live").await;
+    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "live").await;
 }
 
 pub(crate) fn row_selector(kind: &str, path: &str) -> String {
@@ -42,20 +43,15 @@ pub(crate) async fn row_paths(browser: &Browser, kind: &str) -> Vec<String> {
     browser.attributes(&format!("[data-testid={kind}-row]"), "data-path").await
 }
 
-pub(crate) async fn wait_for_rows(browser: &Browser, kind: &str, wanted: &[impl AsRef<str> + Debug]) {
-    browser
-        .wait_for(&format!("the {kind} rows are {wanted:?}"), async || {
-            let found = row_paths(browser, kind).await;
-            if found.iter().eq(wanted.iter().map(AsRef::as_ref)) { Ok(()) } else { Err(found) }
-        })
-        .await;
+pub(crate) async fn wait_for_rows(browser: &Browser, kind: &str, paths: &[impl AsRef<str>]) {
+    let paths: Vec<&str> = paths.iter().map(AsRef::as_ref).collect();
+    browser.wait_for_attributes(&format!("[data-testid={kind}-row]"), "data-path", &paths).await;
 }
 
 /// The text of the plan dialog, including the folded technical details.
 pub(crate) async fn plan_text(browser: &Browser) -> String {
     browser.test_id("plan-reason").await;
-    let text = browser.script(&format!("return document.querySelector({PLAN_DIALOG:?}).textContent")).await;
-    text.as_str().unwrap_or_default().to_owned()
+    browser.script_as(&format!("return document.querySelector({PLAN_DIALOG:?}).textContent")).await
 }
 
 /// Fills in the plan dialog, executes the plan, and returns the audit id.
@@ -105,15 +101,18 @@ pub(crate) async fn wait_for_focus(browser: &Browser, selector: &str) {
 }
 
 pub(crate) async fn tab_to(browser: &Browser, selector: &str) {
-    browser
-        .wait_for(&format!("Tab leads to {selector}"), async || {
-            let focused = has_focus(browser, selector).await;
-            if focused.is_err() {
-                browser.type_keys(&Key::Tab.to_string()).await;
-            }
-            focused
-        })
-        .await;
+    press_until_focused(browser, Key::Tab.into(), selector).await;
+}
+
+pub(crate) async fn press_until_focused(browser: &Browser, key: char, selector: &str) {
+    let step = async || {
+        let focused = has_focus(browser, selector).await;
+        if focused.is_err() {
+            browser.type_keys(&key.to_string()).await;
+        }
+        focused
+    };
+    browser.wait_for(&format!("{selector} has the focus"), step).await;
 }
 
 /// Opens the search of the top bar with its shortcut.
@@ -125,10 +124,7 @@ pub(crate) async fn open_finder(browser: &Browser) {
 
 /// Moves the focus to a button or link, and presses Enter.
 pub(crate) async fn press(browser: &Browser, id: &str) {
-    let selector = format!("[data-testid={id}]");
-    browser.wait_until_enabled(&selector, true).await;
-    tab_to(browser, &selector).await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    type_into(browser, id, &Key::Enter.to_string()).await;
 }
 
 /// Moves the focus to a field, and types a text.
@@ -149,22 +145,21 @@ pub(crate) async fn execute_by_keyboard(browser: &Browser, confirmation: &str) {
     browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
 }
 
+pub(crate) async fn close_plan(browser: &Browser) {
+    browser.click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]")).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+}
+
 pub(crate) async fn close_plan_by_keyboard(browser: &Browser) {
-    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 
 pub(crate) const SIGN_IN_PAGE: &str = "[data-testid=sign-in]";
 
-/// Starts a console for a production cluster with the users `vic` (viewer), `ann` (operator), `bob` (admin) and `eve`
-/// (operator, approver).
+/// Like [`Fixture::start_with_users`], for a production cluster.
 pub(crate) async fn start_with_users(config: &str) -> Option<Fixture> {
-    start_with_users_and("", config).await
-}
-
-/// The configuration starts with `top`.
-pub(crate) async fn start_with_users_and(top: &str, config: &str) -> Option<Fixture> {
-    Fixture::start_with_users(top, config, "environment = 'prod-eu'\nproduction = true\n").await
+    Fixture::start_with_users("", config, "environment = 'prod-eu'\nproduction = true\n").await
 }
 
 /// Opens a screen, signs in, and waits until the page is live.
@@ -179,7 +174,7 @@ pub(crate) async fn sign_in(browser: &Browser, user: &str) {
     // The browser logs the 401 response.
     browser.clear_console_errors().await;
     wait_for_focus(browser, "[data-testid=sign-in-user]").await;
-    browser.type_keys(&format!("{user}\u{e004}{PASSWORD}\u{e007}")).await;
+    browser.type_keys(&format!("{user}{}{PASSWORD}{}", Key::Tab, Key::Enter)).await;
     browser.wait_until_gone(SIGN_IN_PAGE).await;
     browser.clear_console_errors().await;
 }

@@ -12,10 +12,9 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{ContentionMap, HistoryStep, IncidentPage};
 
 use crate::appearance::check_appearance;
-use crate::helpers::{open_screen, row_selector, wait_for_focus, wait_until_live};
+use crate::helpers::{CONNECTION_STATE, open_screen, row_selector, wait_for_focus, wait_until_live};
 
 const LOCK: &str = "/app/billing";
-const STATE: &str = "[data-testid=connection-state]";
 
 /// bob waits for ann, whose lock he gets later.
 async fn start() -> Option<(Fixture, Peer, Browser)> {
@@ -46,9 +45,9 @@ async fn past_is_viewed_by_keyboard() {
     let moment = hand_over(&kazoo, &browser).await;
 
     browser.open(&fixture.console.url(&format!("/c/{CLUSTER}/locks?at={moment}"))).await;
-    browser.wait_for_attribute(STATE, "data-state", "past").await;
+    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "past").await;
     let row = row_selector("lock", LOCK);
-    browser.wait_for_text(&format!("{row} .c-holder"), "the holder", |text| text == "ann").await;
+    browser.wait_for_exact_text(&format!("{row} .c-holder"), "ann").await;
     assert_eq!(browser.text(&format!("{row} .c-waiters")).await, "1");
     assert!(!browser.is_enabled(&format!("{row} [data-testid=release-button]")).await);
     let reason = browser.attribute(&format!("{row} .action"), "title").await;
@@ -62,7 +61,7 @@ async fn past_is_viewed_by_keyboard() {
     .await;
     for (key, holder) in [("]", "bob"), ("[", "ann")] {
         browser.type_keys(key).await;
-        browser.wait_for_text(&format!("{row} .c-holder"), holder, |text| text == holder).await;
+        browser.wait_for_exact_text(&format!("{row} .c-holder"), holder).await;
     }
     assert!(browser.location().await.contains("/locks?at="));
 
@@ -71,11 +70,11 @@ async fn past_is_viewed_by_keyboard() {
     browser.test_id("live-note").await;
     wait_until_live(&browser).await;
     browser.type_keys("gl").await;
-    browser.wait_for_text(&format!("{row} .c-holder"), "the holder", |text| text == "ann").await;
+    browser.wait_for_exact_text(&format!("{row} .c-holder"), "ann").await;
 
     browser.type_keys("l").await;
     wait_until_live(&browser).await;
-    browser.wait_for_text(&format!("{row} .c-holder"), "the holder", |text| text == "bob").await;
+    browser.wait_for_exact_text(&format!("{row} .c-holder"), "bob").await;
     assert_eq!(browser.location().await, format!("/c/{CLUSTER}/locks"));
     assert_eq!(browser.count("[data-testid=time-bar]").await, 0);
     browser.close().await;
@@ -97,24 +96,13 @@ async fn timeline_and_map_show_who_blocked() {
     let lock = format!("lock?path={}&view=timeline", encode_query(LOCK));
     open_screen(&browser, &fixture.console, &lock).await;
     let headline = "[data-testid=worst-hold]";
-    browser
-        .wait_for_text(headline, "who blocked", |text| {
-            text.contains("ann held this lock for") && text.contains("1 client waited")
-        })
-        .await;
-    browser
-        .wait_for_text(".t-lanes", "both clients", |text| text.contains("ann") && text.contains("bob"))
-        .await;
+    browser.wait_for_texts(headline, &["ann held this lock for", "1 client waited"]).await;
+    browser.wait_for_texts(".t-lanes", &["ann", "bob"]).await;
     check_appearance(&browser, "timeline").await;
     open_screen(&browser, &fixture.console, &format!("{lock}&as=table")).await;
     let rows = "return [...document.querySelectorAll('[data-testid=timeline-row] .c-who')]
         .map(cell => cell.innerText.trim())";
-    browser
-        .wait_for("a row for each client, the newest first", async || {
-            let clients = browser.script(rows).await;
-            if clients == json!(["bob", "ann"]) { Ok(()) } else { Err(clients) }
-        })
-        .await;
+    browser.wait_for_script(rows, json!(["bob", "ann"])).await;
     check_appearance(&browser, "timeline-table").await;
 
     open_screen(&browser, &fixture.console, "overview?span=hour").await;
@@ -130,13 +118,13 @@ async fn timeline_and_map_show_who_blocked() {
             if note.contains("Clients were blocked for") {
                 return Ok(());
             }
-            browser.type_keys(&Key::Left.to_string()).await;
+            browser.press_key(Key::Left).await;
             Err(note)
         })
         .await;
-    browser.type_keys(&Key::Enter.to_string()).await;
-    browser.wait_for_attribute(STATE, "data-state", "past").await;
-    browser.wait_for_text(&row, "the holder at that time", |text| text.contains("ann")).await;
+    browser.press_key(Key::Enter).await;
+    browser.wait_for_attribute(CONNECTION_STATE, "data-state", "past").await;
+    browser.wait_for_text(&row, "ann").await;
     assert!(browser.location().await.contains("at="));
     browser.close().await;
 }
@@ -152,12 +140,10 @@ async fn long_wait_is_an_incident() {
     .await;
     open_screen(&browser, &fixture.console, "incidents").await;
     let incident = "[data-testid=incident][data-code=waiting_long]";
-    browser
-        .wait_for_text(incident, "who waits", |text| text.contains("bob") && text.contains("billing"))
-        .await;
+    browser.wait_for_texts(incident, &["bob", "billing"]).await;
     assert_eq!(browser.attribute(incident, "data-open").await.as_deref(), Some("true"));
     check_appearance(&browser, "incidents").await;
     browser.click("incident-moment").await;
-    browser.wait_for_text("[data-testid=lock-page]", "the lock", |text| text.contains("bob")).await;
+    browser.wait_for_text("[data-testid=lock-page]", "bob").await;
     browser.close().await;
 }

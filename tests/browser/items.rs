@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, click_in_row, confirm_plan, open_screen, plan_text, row_paths,
+    CHANGED, EXECUTE, OUTCOME, click_in_row, close_plan, confirm_plan, open_screen, plan_text, row_paths,
     row_selector, session_suffix, wait_for_focus, wait_for_rows,
 };
 
@@ -89,17 +89,13 @@ async fn item_is_requeued_unless_taken() {
     open_screen(&browser, &fixture.console, "queues?q=/requeue/").await;
     browser.click_selector(&row_selector("queue", LOCKING_QUEUE)).await;
     browser.test_id("queue-page").await;
-    let items = browser
-        .wait_for("four items", async || match row_paths(&browser, "item").await {
-            items if items.len() == 4 => Ok(items),
-            items => Err(items),
-        })
-        .await;
+    browser.wait_for_count("[data-testid=item-row]", 4).await;
+    let items = row_paths(&browser, "item").await;
     let entries = zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
     assert_eq!(items, entries, "in the order that consumers take them");
 
     browser.click_selector(&row_selector("item", &items[0])).await;
-    browser.wait_for_text("[data-testid=peek]", "the data", |text| text.contains("one")).await;
+    browser.wait_for_text("[data-testid=peek]", "one").await;
     assert_eq!(kazoo.command(json!({"do": "length", "object": "mail"})).await["length"], 4);
 
     click_in_row(&browser, "item", &items[0], "requeue-button").await;
@@ -130,15 +126,14 @@ async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str
     browser.wait_until_enabled(EXECUTE, true).await;
     assert_eq!(kazoo.take("mail").await, "two");
     browser
-        .wait_for_text(CHANGED, "the consumer", |text| text.contains("consumer") || text.contains(consumer))
+        .wait_until_text(CHANGED, "the consumer", |text| text.contains("consumer") || text.contains(consumer))
         .await;
     assert!(!browser.is_enabled(EXECUTE).await);
     // The browser logs the refusal of the plan.
     browser.clear_console_errors().await;
-    browser.click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]")).await;
-    browser.wait_until_gone(PLAN_DIALOG).await;
+    close_plan(browser).await;
 
-    browser.wait_for_text(&first, "the consumer", |text| text.contains(&session_suffix(consumer)[4..])).await;
+    browser.wait_for_text(&first, &session_suffix(consumer)[4..]).await;
     browser.wait_until_enabled(&button, false).await;
     browser
         .wait_for_attribute(&format!("{first} .action"), "title", "A consumer is processing this item.")

@@ -9,8 +9,8 @@ use zookeeper_client::Client;
 use crate::FIXTURE;
 use crate::editor::{DIFF, EDITOR, REVIEW, TEXT, wait_for_data};
 use crate::helpers::{
-    OUTCOME, PLAN_DIALOG, close_plan_by_keyboard, execute_by_keyboard, has_focus, open_finder, open_screen,
-    plan_text, press, row_selector, short_pause, tab_to, type_into, wait_for_focus,
+    OUTCOME, close_plan_by_keyboard, execute_by_keyboard, open_finder, open_screen, plan_text, press,
+    row_selector, short_pause, tab_to, type_into, wait_for_focus,
 };
 
 const LOCK: &str = "/keyboard/lock";
@@ -33,17 +33,12 @@ async fn lock_is_released_by_keyboard() {
     open_help(&browser).await;
 
     browser.type_keys("gl").await;
-    browser.wait_for_text("h1", "the locks", |text| text.starts_with("Locks")).await;
+    browser.wait_until_text("h1", "the locks", |text| text.starts_with("Locks")).await;
     browser.type_keys("/").await;
     wait_for_focus(&browser, "[data-testid=filter]").await;
     browser.type_keys("/keyboard/").await;
-    browser
-        .wait_for("only this lock", async || match browser.count("[data-testid=lock-row]").await {
-            1 => Ok(()),
-            rows => Err(rows),
-        })
-        .await;
-    browser.wait_for_text(&row_selector("lock", LOCK), "its holder", |text| text.contains("ann")).await;
+    browser.wait_for_count("[data-testid=lock-row]", 1).await;
+    browser.wait_for_text(&row_selector("lock", LOCK), "ann").await;
     browser.script("document.activeElement.blur()").await;
     browser.type_keys("j").await;
     wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
@@ -56,21 +51,16 @@ async fn lock_is_released_by_keyboard() {
     tab_to(&browser, "[data-testid=plan-confirm]").await;
     browser.type_keys("lock").await;
     tab_to(&browser, "[data-testid=plan-execute]").await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
     kazoo.wait_for_state("bob", ObjectState::Holding).await;
     assert_eq!(browser.count(HELP).await, 0);
-    browser.type_keys(&Key::Escape.to_string()).await;
-    browser.wait_until_gone(PLAN_DIALOG).await;
-    browser
-        .wait_for("the focus is back in the row", async || {
-            has_focus(&browser, &row_selector("lock", LOCK)).await
-        })
-        .await;
+    close_plan_by_keyboard(&browser).await;
+    wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
 
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     browser.test_id("lock-page").await;
-    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone("[data-testid=lock-page]").await;
     find_lock(&browser).await;
     browser.close().await;
@@ -90,7 +80,7 @@ async fn open_screens_by_key(browser: &Browser) {
         ('o', "overview", "Overview"),
     ] {
         browser.type_keys(&format!("g{key}")).await;
-        browser.wait_for_text("h1", title, |text| text.starts_with(title)).await;
+        browser.wait_until_text("h1", title, |text| text.starts_with(title)).await;
         assert!(browser.location().await.contains(&format!("/{screen}")));
     }
     let before = browser.attribute("html", "data-theme").await;
@@ -105,26 +95,26 @@ async fn open_screens_by_key(browser: &Browser) {
 
 async fn open_help(browser: &Browser) {
     browser.type_keys("?").await;
-    browser.wait_for_text(HELP, "the keys", |text| text.contains("Open row")).await;
+    browser.wait_for_text(HELP, "Open row").await;
     browser.type_keys("gl").await;
     assert!(browser.location().await.contains("/overview"), "shortcuts are disabled behind a dialog");
-    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone(HELP).await;
 }
 
 /// Ctrl-K finds a lock from any page, and offers only znodes that exist.
 async fn find_lock(browser: &Browser) {
     browser.type_keys("gt").await;
-    browser.wait_for_text("h1", "the tree", |text| text == "Tree").await;
+    browser.wait_for_exact_text("h1", "Tree").await;
     open_finder(browser).await;
     browser.fill("finder", "/keyboard").await;
-    browser.wait_for_text("#found", "the directory", |text| text.contains("/keyboard\nTree")).await;
+    browser.wait_for_text("#found", "/keyboard\nTree").await;
     browser.fill("finder", "/keyboard/nothing").await;
-    browser.wait_for_text("#found", "no znode", |text| text == "No results").await;
+    browser.wait_for_exact_text("#found", "No results").await;
     browser.fill("finder", "keyboard/lock").await;
-    browser.wait_for_text("#found", "the lock", |text| text.contains(LOCK)).await;
-    browser.type_keys(&Key::Enter.to_string()).await;
-    browser.wait_for_text("[data-testid=lock-page]", "the lock", |text| text.contains("bob")).await;
+    browser.wait_for_text("#found", LOCK).await;
+    browser.press_key(Key::Enter).await;
+    browser.wait_for_text("[data-testid=lock-page]", "bob").await;
 }
 
 #[tokio::test]
@@ -142,7 +132,7 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         open_finder(&browser).await;
         browser.type_keys(&name).await;
         browser.find(&format!("#found li:first-child [title={path:?}]")).await;
-        browser.type_keys(&Key::Enter.to_string()).await;
+        browser.press_key(Key::Enter).await;
         if width == SCREEN_WIDTHS[0] {
             // Narrow screens show only the selected znode.
             wait_for_focus(&browser, &row_selector("tree", &path)).await;
@@ -175,11 +165,11 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
     wait_for_focus(browser, TEXT).await;
     assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");
     browser.type_keys("0").await;
-    browser.wait_for_text(DIFF, "the new line", |text| text.contains("port=10")).await;
+    browser.wait_for_text(DIFF, "port=10").await;
     client.set_data(path, b"host=b\r\nport=2", None).await.unwrap();
     browser.test_id("use-theirs").await;
     tab_to(browser, "[data-testid=use-theirs]").await;
-    browser.type_keys(&Key::Down.to_string()).await;
+    browser.press_key(Key::Down).await;
     wait_for_focus(browser, "[data-testid=use-yours]").await;
     press(browser, "editor-review").await;
     execute_by_keyboard(browser, "").await;

@@ -38,7 +38,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
     {
         for (cell, wanted) in [("holder", holder), ("waiters", waiters), ("next", next)] {
             let cell = format!("{} .c-{cell}", row_selector("lock", lock));
-            browser.wait_for_text(&cell, wanted, |text| text == wanted).await;
+            browser.wait_for_exact_text(&cell, wanted).await;
         }
     }
     assert!(browser.text(&row_selector("lock", BUSY)).await.contains("kazoo"), "the recipe");
@@ -47,18 +47,16 @@ async fn lock_list_is_live_filtered_and_sorted() {
 
     let held = format!("{} .c-held", row_selector("lock", BUSY));
     let before = browser.text(&held).await;
-    browser.wait_for_text(&held, "a later age", |text| text != before && text.ends_with(" s")).await;
+    browser.wait_until_text(&held, "a later age", |text| text != before && text.ends_with(" s")).await;
 
     sort_and_filter(&browser).await;
 
     open_screen(&browser, &fixture.console, "locks?q=/locks/").await;
     kazoo.release(&object("bob", CALM)).await.unwrap();
-    browser
-        .wait_for_text(&format!("{} .c-holder", row_selector("lock", CALM)), "the next", |text| text == "cid")
-        .await;
+    browser.wait_for_exact_text(&format!("{} .c-holder", row_selector("lock", CALM)), "cid").await;
     kazoo.release(&object("cid", FREE)).await.unwrap();
     let holder = format!("{} .c-holder", row_selector("lock", FREE));
-    browser.wait_for_text(&holder, "that it is free", |text| text == "free").await;
+    browser.wait_for_exact_text(&holder, "free").await;
     assert!(
         !browser.is_enabled(&format!("{} [data-testid=release-button]", row_selector("lock", FREE))).await
     );
@@ -81,9 +79,7 @@ async fn sort_and_filter(browser: &Browser) {
     browser.fill("filter", "locks/ca").await;
     wait_for_rows(browser, "lock", &[CALM]).await;
     browser.fill("filter", "no such lock").await;
-    browser
-        .wait_for_text("[data-testid=empty]", "that nothing is found", |text| text.contains("No results"))
-        .await;
+    browser.wait_for_text("[data-testid=empty]", "No results").await;
     browser.click("clear-filter").await;
     browser.find("[data-testid=lock-row]").await;
     browser.fill("filter", "/locks/").await;

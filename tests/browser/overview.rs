@@ -17,8 +17,8 @@ async fn overview_shows_problems_first() {
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
     open_screen(&browser, &fixture.console, "overview").await;
-    browser.wait_for_text(SUMMARY, "no problems", |text| text.contains("No problems found")).await;
-    browser.wait_for_text("main", "no held locks", |text| text.contains("No lock is held.")).await;
+    browser.wait_for_text(SUMMARY, "No problems found").await;
+    browser.wait_for_text("main", "No lock is held.").await;
     assert_eq!(browser.count(DEADLOCK).await, 0);
 
     for name in ["ann", "bob"] {
@@ -31,32 +31,23 @@ async fn overview_shows_problems_first() {
     kazoo.hold("bob/app/mail").await;
     kazoo.start_acquiring("ann/app/mail").await;
     zookeeper::wait_for_children(&observer, "/app/mail", 2).await;
-    browser
-        .wait_for_text(SUMMARY, "the number of waiting clients", |text| {
-            text.contains("1 client waits") && text.contains("2 locks")
-        })
-        .await;
+    browser.wait_for_texts(SUMMARY, &["1 client waits", "2 locks"]).await;
     assert_eq!(browser.count(DEADLOCK).await, 0, "a single wait is no deadlock");
     kazoo.start_acquiring("bob/app/index").await;
-    let deadlock = browser.wait_for_text(DEADLOCK, "the deadlock", |text| text.contains("waits for")).await;
-    for part in ["ann", "bob", "index", "mail"] {
-        assert!(deadlock.contains(part), "{part} is not in {deadlock}");
-    }
-    browser.wait_for_text(SUMMARY, "the deadlock", |text| text.contains("1 deadlock")).await;
-    browser
-        .wait_for_text(".rail", "the count of locks", |text| text.contains("Locks") && text.contains('2'))
-        .await;
-    browser.wait_for_text(".rail", "the number of znodes", |text| text.contains("znodes")).await;
+    browser.wait_for_texts(DEADLOCK, &["waits for", "ann", "bob", "index", "mail"]).await;
+    browser.wait_for_text(SUMMARY, "1 deadlock").await;
+    browser.wait_for_texts(".rail", &["Locks", "2"]).await;
+    browser.wait_for_text(".rail", "znodes").await;
 
     kazoo.create("ann", "jobs", "Queue", "/app/jobs", json!({})).await;
     kazoo.put("jobs", "work").await;
     let queue = "[data-testid=overview-queue][data-path='/app/jobs']";
-    browser.wait_for_text(queue, "its depth", |text| text.contains('1')).await;
+    browser.wait_for_text(queue, "1").await;
     assert_numbers_are_labelled(&browser).await;
     let item = zookeeper::wait_for_children(&observer, "/app/jobs", 1).await.remove(0);
     // A shortened path consists of several elements.
     let shows_item = |text: &str| text.split_whitespace().collect::<String>().contains(&item);
-    browser.wait_for_text("main", "the new item", shows_item).await;
+    browser.wait_until_text("main", "the new item", shows_item).await;
 
     browser.click_selector(&format!("{DEADLOCK} a[href*='/lock?']")).await;
     browser.test_id("lock-page").await;
@@ -67,7 +58,7 @@ async fn overview_shows_problems_first() {
 
     kazoo.release("ann/app/index").await.unwrap();
     browser.wait_until_gone(DEADLOCK).await;
-    browser.wait_for_text(SUMMARY, "no deadlock", |text| !text.contains("deadlock")).await;
+    browser.wait_until_text(SUMMARY, "no deadlock", |text| !text.contains("deadlock")).await;
     browser.close().await;
 }
 

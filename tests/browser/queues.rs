@@ -31,13 +31,13 @@ async fn queue_list_is_live_filtered_and_sorted() {
     wait_for_rows(&browser, "queue", &[OLD, DEEP]).await;
     for (queue, depth) in [(OLD, "1"), (DEEP, "3")] {
         let cell = format!("{} .c-depth", row_selector("queue", queue));
-        browser.wait_for_text(&cell, depth, |text| text == depth).await;
+        browser.wait_for_exact_text(&cell, depth).await;
     }
     let consumers = browser.text(&format!("{} .c-consumers", row_selector("queue", DEEP))).await;
     assert_eq!(consumers, "–", "the consumers of a plain queue are unknown");
     let age = format!("{} .c-oldest", row_selector("queue", OLD));
     let before = browser.text(&age).await;
-    browser.wait_for_text(&age, "a later age", |text| text != before && text.ends_with(" s")).await;
+    browser.wait_until_text(&age, "a later age", |text| text != before && text.ends_with(" s")).await;
 
     browser.click_selector(".segments .segment:nth-child(2)").await;
     wait_for_rows(&browser, "queue", &[DEEP, OLD]).await;
@@ -63,15 +63,13 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
     assert_eq!(kazoo.take(DEEP).await, "item 0");
     browser.wait_until_gone(&row_selector("item", &names[0])).await;
     assert_eq!(row_paths(browser, "item").await, names[1..]);
-    browser
-        .wait_for_text("[data-testid=queue-page] .figures", "the new depth", |text| text.contains('2'))
-        .await;
+    browser.wait_for_text("[data-testid=queue-page] .figures", "2").await;
 }
 
 /// Measures the time from the creation of an item until the list counts it.
 async fn measure_new_items(browser: &Browser, observer: &Client) {
     let cell = format!("{} .c-depth", row_selector("queue", DEEP));
-    browser.wait_for_text(&cell, "2", |text| text == "2").await;
+    browser.wait_for_exact_text(&cell, "2").await;
     let stopwatch = browser
         .stopwatch(&format!("document.querySelector({cell:?})?.firstElementChild.textContent ?? null"))
         .await;

@@ -33,34 +33,35 @@ async fn recipe_is_tried_saved_changed_and_removed() {
 
     open_screen(&browser, &console, "overview").await;
     browser.type_keys("gr").await;
-    browser.wait_for_text("h1", "the recipes", |text| text == "Recipes").await;
-    let catalogue =
-        browser.wait_for_text("[data-testid=catalogue]", "the known recipes", |text| !text.is_empty()).await;
+    browser.wait_for_exact_text("h1", "Recipes").await;
+    let catalogue = browser
+        .wait_until_text("[data-testid=catalogue]", "the known recipes", |text| !text.is_empty())
+        .await;
     let body: RecipesBody = console.get_json("/recipes").await;
     for known in &body.known {
         assert!(catalogue.contains(&known.recipe.to_string()), "{known:?} is missing");
     }
     // Recipes from the configuration cannot be changed here.
     let ours = recipe_row("ours");
-    browser.wait_for_text(&ours, "its origin", |text| text.contains("from the configuration")).await;
+    browser.wait_for_text(&ours, "from the configuration").await;
     assert_eq!(browser.count(&format!("{ours} button")).await, 0);
 
     replace_text(&browser, "recipe-name", "ours").await;
     replace_text(&browser, "recipe-path", "/app/orders/*").await;
     replace_text(&browser, "recipe-members", r"who-(?<sequence>\d{10})").await;
-    browser.wait_for_text(MATCH_COUNT, "two paths", |text| text == "2 paths match").await;
+    browser.wait_for_exact_text(MATCH_COUNT, "2 paths match").await;
     let names_conflict = |text: &str| text.contains("The configuration already has a recipe named ours");
-    browser.wait_for_text(".keep", "that the name exists", names_conflict).await;
+    browser.wait_until_text(".keep", "that the name exists", names_conflict).await;
     assert!(!browser.is_enabled(SAVE_BUTTON).await);
     replace_text(&browser, "recipe-name", "orders").await;
-    browser.wait_for_text("[data-testid=trial]", "the holder", |text| text.contains("ann")).await;
+    browser.wait_for_text("[data-testid=trial]", "ann").await;
     tab_to(&browser, SAVE_BUTTON).await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     let orders = recipe_row("orders");
-    browser.wait_for_text(&orders, "the saved recipe", |text| text.contains("/app/orders/*")).await;
+    browser.wait_for_text(&orders, "/app/orders/*").await;
     assert_eq!(saved_recipes(&console).await, [("orders".to_owned(), "/app/orders/*".to_owned())]);
     assert_eq!(console.lock("/app/orders/a").await.unwrap().lock.recipe.to_string(), "declared.orders");
-    browser.wait_for_text(MATCH_COUNT, "an empty form", str::is_empty).await;
+    browser.wait_until_text(MATCH_COUNT, "an empty form", str::is_empty).await;
 
     change_recipe(&browser, &console, &orders).await;
 
@@ -68,14 +69,12 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     replace_text(&browser, "recipe-name", "brokers").await;
     replace_text(&browser, "recipe-path", "/kafka/*/ids").await;
     replace_text(&browser, "recipe-members", r"\d+").await;
-    browser
-        .wait_for_text("[data-testid=trial-protected]", "a warning", |text| text.contains("protected"))
-        .await;
+    browser.wait_for_text("[data-testid=trial-protected]", "protected").await;
     check_appearance(&browser, "recipes-trial").await;
 
     browser.script("document.activeElement.blur()").await;
     tab_to(&browser, &format!("{} [data-testid=recipe-remove]", recipe_row("sales"))).await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     browser.wait_until_gone(&recipe_row("sales")).await;
     assert_eq!(saved_recipes(&console).await, []);
     // Deleting can be undone.
@@ -96,7 +95,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
 async fn declare_likely_lock(browser: &Browser, console: &Console) {
     open_screen(browser, console, "lock?path=/app/locks").await;
     browser.click("declare-layout").await;
-    browser.wait_for_text(MATCH_COUNT, "the lock", |text| text == "1 path matches").await;
+    browser.wait_for_exact_text(MATCH_COUNT, "1 path matches").await;
     browser.wait_until_enabled(SAVE_BUTTON, true).await;
     browser.click("recipe-keep").await;
     browser.find(&recipe_row("locks")).await;
@@ -107,15 +106,15 @@ async fn change_recipe(browser: &Browser, console: &Console, orders: &str) {
     for (name, path) in [("orders", "/app/orders/a"), ("sales", "/app/orders/b")] {
         browser.script("document.activeElement.blur()").await;
         tab_to(browser, &format!("{orders} [data-testid=recipe-change]")).await;
-        browser.type_keys(&Key::Enter.to_string()).await;
+        browser.press_key(Key::Enter).await;
         wait_for_focus(browser, "[data-testid=recipe-name]").await;
         replace_text(browser, "recipe-path", path).await;
         replace_text(browser, "recipe-name", name).await;
-        browser.wait_for_text(MATCH_COUNT, "one path", |text| text == "1 path matches").await;
+        browser.wait_for_exact_text(MATCH_COUNT, "1 path matches").await;
         browser.wait_until_enabled(SAVE_BUTTON, true).await;
         tab_to(browser, SAVE_BUTTON).await;
-        browser.type_keys(&Key::Enter.to_string()).await;
-        browser.wait_for_text(&recipe_row(name), "the change", |text| text.contains(path)).await;
+        browser.press_key(Key::Enter).await;
+        browser.wait_for_text(&recipe_row(name), path).await;
         assert_eq!(saved_recipes(console).await, [(name.to_owned(), path.to_owned())]);
     }
 }

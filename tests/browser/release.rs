@@ -8,15 +8,14 @@ use zookeeper_client::{Acls, LockOptions, LockPrefix};
 
 use crate::FIXTURE;
 use crate::helpers::{
-    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, confirm_plan, open_screen, plan_text, row_selector, short_pause,
-    wait_for_focus,
+    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, confirm_plan, open_screen, plan_text,
+    row_selector, short_pause, wait_for_focus,
 };
 
 const LOCK: &str = "/release/lock";
 const HOLDER: &str = "[data-testid=holder]";
 const WAITER: &str = "[data-testid=waiter]";
 const MISSING: &str = "[data-testid=plan-missing]";
-const RELEASE_BUTTON: &str = "[data-testid=lock-page] [data-testid=release-button]";
 
 #[tokio::test]
 async fn released_lock_passes_to_next_waiter() {
@@ -33,12 +32,10 @@ async fn released_lock_passes_to_next_waiter() {
 
     open_screen(&browser, &fixture.console, "locks?q=/release/").await;
     let lock = row_selector("lock", LOCK);
-    browser.wait_for_text(&lock, "its holder", |text| text.contains("ann")).await;
+    browser.wait_for_text(&lock, "ann").await;
     browser.click_selector(&lock).await;
-    browser.wait_for_text(HOLDER, "the holder", |text| text.contains("ann")).await;
-    browser
-        .wait_for_text(WAITER, "the next waiter", |text| text.contains("bob") && text.contains("next"))
-        .await;
+    browser.wait_for_text(HOLDER, "ann").await;
+    browser.wait_for_texts(WAITER, &["bob", "next"]).await;
     assert_eq!(browser.count(WAITER).await, 2);
     let held = browser.attribute(HOLDER, "data-path").await.unwrap();
 
@@ -49,13 +46,13 @@ async fn released_lock_passes_to_next_waiter() {
     assert!(!browser.is_enabled(EXECUTE).await, "reason and confirmation are missing");
     assert_dialog_fits_screen(&browser).await;
     browser.fill("plan-confirm", "lock").await;
-    browser.wait_for_text(MISSING, "that a reason is missing", |text| text == "Enter a reason.").await;
+    browser.wait_for_exact_text(MISSING, "Enter a reason.").await;
     browser.fill("plan-reason", "stuck since the deployment").await;
     browser.wait_until_enabled(EXECUTE, true).await;
     for wrong in ["yes", "lock2", "loc"] {
         browser.fill("plan-confirm", wrong).await;
         browser.wait_until_enabled(EXECUTE, false).await;
-        browser.wait_for_text(MISSING, "why", |text| text.contains("not lock")).await;
+        browser.wait_for_text(MISSING, "not lock").await;
     }
     // Nothing was done.
     zookeeper::wait_for_children(&observer, LOCK, 3).await;
@@ -66,11 +63,11 @@ async fn released_lock_passes_to_next_waiter() {
     zookeeper::wait_for_children(&observer, LOCK, 2).await;
     let (marker, _) = observer.get_data(&format!("/zooscope/ops/{audit}")).await.unwrap();
     assert_eq!(marker, b"committed");
-    browser.wait_for_text(OUTCOME, "the next holder", |text| text.contains("bob now holds the lock.")).await;
+    browser.wait_for_text(OUTCOME, "bob now holds the lock.").await;
     wait_for_focus(&browser, "[data-testid=plan-close]").await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     browser.wait_until_gone(PLAN_DIALOG).await;
-    browser.wait_for_text(HOLDER, "the next holder", |text| text.contains("bob")).await;
+    browser.wait_for_text(HOLDER, "bob").await;
     assert_eq!(browser.count(WAITER).await, 1);
 
     holder_releases_during_review(&browser, &kazoo).await;
@@ -112,11 +109,10 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
     kazoo.wait_for_state("cid", ObjectState::Holding).await;
 
     browser.click("plan-look-again").await;
-    browser.wait_for_text(PLAN_DIALOG, "the new holder", |text| text.contains("Holds now\ncid")).await;
+    browser.wait_for_text(PLAN_DIALOG, "Holds now\ncid").await;
     browser.wait_until_gone(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
-    browser.click_selector(&format!("{PLAN_DIALOG} [aria-label=Close]")).await;
-    browser.wait_until_gone(PLAN_DIALOG).await;
+    close_plan(browser).await;
     assert_eq!(kazoo.report().await.get("cid").unwrap().state, ObjectState::Holding);
 }
 
@@ -133,9 +129,7 @@ async fn release_from_list(browser: &Browser, connect: &str) {
     });
     browser.click_selector("[data-testid=lock-page] [data-key=Escape]").await;
     let lock = row_selector("lock", OTHER);
-    browser
-        .wait_for_text(&lock, "holder and next waiter", |text| text.contains("one") && text.contains("two"))
-        .await;
+    browser.wait_for_texts(&lock, &["one", "two"]).await;
     browser.click_selector(&format!("{lock} [data-testid=release-button]")).await;
     confirm_plan(browser, "a library that does not look", "other").await;
     let acquired = waiting.await.unwrap().unwrap();

@@ -10,7 +10,9 @@ use serde_json::json;
 use tokio::sync::OnceCell;
 
 use crate::appearance::check_appearance;
-use crate::helpers::{EXECUTE, PLAN_DIALOG, confirm_plan, open_screen, plan_text, session_suffix, tab_to};
+use crate::helpers::{
+    CHANGED, EXECUTE, PLAN_DIALOG, confirm_plan, open_screen, plan_text, session_suffix, tab_to,
+};
 
 const REVOKE: &str = "[data-testid=rung][data-deed=revoke]";
 const STOP: &str = "[data-testid=rung][data-deed=stop]";
@@ -41,14 +43,14 @@ async fn revocable_holder_releases_on_request() {
     browser.wait_for_attribute(REVOKE, "data-offered", "true").await;
     let remedies = browser.attributes("[data-testid=rung]", "data-deed").await;
     assert_eq!(remedies, ["revoke", "stop", "release"], "safest option first");
-    let stop = browser.wait_for_text(STOP, "the client's address", |text| text.contains("127.0.0.1:")).await;
+    let stop = browser.wait_for_text(STOP, "127.0.0.1:").await;
     assert!(stop.contains(&sessions[0]), "the client's session: {stop}");
     assert_eq!(browser.count(&format!("{STOP} [aria-label='Copy address']")).await, 1, "{stop}");
     assert_eq!(browser.count(&format!("{STOP} .button")).await, 0, "the console cannot stop clients");
 
     let ask = format!("{REVOKE} [data-testid=revoke-button]");
     tab_to(&browser, &ask).await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     let plan = plan_text(&browser).await;
     assert!(
         plan.contains("Ask the holder to release") && plan.contains("which decides when to release the lock"),
@@ -63,7 +65,7 @@ async fn revocable_holder_releases_on_request() {
 
     // The next holder does not support revocation.
     browser.wait_for_attribute(REVOKE, "data-offered", "false").await;
-    let reason = browser.wait_for_text(REVOKE, "the reason", |text| text.contains("has data")).await;
+    let reason = browser.wait_for_text(REVOKE, "has data").await;
     assert!(!browser.is_enabled(&ask).await, "{reason}");
     let force = browser.text(RELEASE).await;
     check_appearance(&browser, "remedies").await;
@@ -99,16 +101,10 @@ async fn evict_releases_all_but_excluded_locks() {
     zookeeper::put(&observer, "/remedies/odd/0", b"").await;
 
     open_screen(&browser, &fixture.console, &format!("session?id={session}")).await;
-    browser
-        .wait_for("it holds three locks", async || match browser.count("[data-testid=session-holds]").await {
-            3 => Ok(()),
-            holds => Err(holds),
-        })
-        .await;
+    browser.wait_for_count("[data-testid=session-holds]", 3).await;
     browser.click("evict-button").await;
     let left = "[data-testid=plan-excluded]";
-    let reason =
-        browser.wait_for_text(left, "the excluded lock", |text| text.contains("delete it first")).await;
+    let reason = browser.wait_for_text(left, "delete it first").await;
     assert!(reason.starts_with("/remedies/odd/"), "{reason}");
     let deleted = browser.attributes("[data-testid=plan-znode]", "data-path").await;
     assert_eq!(deleted.len(), 2, "{deleted:?}");
@@ -122,27 +118,18 @@ async fn evict_releases_all_but_excluded_locks() {
     // A lock acquired during the review makes a new review necessary.
     curator.create("hoarder", "late", "InterProcessMutex", "/remedies/late", json!({})).await;
     curator.hold("late").await;
-    browser.find("[data-testid=plan-changed]").await;
+    browser.find(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
-    browser
-        .wait_for_text("[data-testid=plan-znode].differs", "the new lock", |text| {
-            text.contains("/remedies/late/")
-        })
-        .await;
+    browser.wait_for_text("[data-testid=plan-znode].differs", "/remedies/late/").await;
     browser.click("plan-look-again").await;
-    browser.wait_until_gone("[data-testid=plan-changed]").await;
+    browser.wait_until_gone(CHANGED).await;
     confirm_plan(&browser, "its host hangs", session_suffix(&session)).await;
     curator.wait_for_state("heir", ObjectState::Holding).await;
     for (path, left) in [(paths[1], 0), ("/remedies/late", 0), (paths[2], 2)] {
         zookeeper::wait_for_children(&observer, path, left).await;
     }
     browser.click("plan-close").await;
-    browser
-        .wait_for("only the excluded lock is left", async || {
-            let locks = browser.attributes("[data-testid=session-holds]", "data-path").await;
-            if locks == [paths[2]] { Ok(()) } else { Err(locks) }
-        })
-        .await;
+    browser.wait_for_attributes("[data-testid=session-holds]", "data-path", &[paths[2]]).await;
     browser.close().await;
 }
 
@@ -170,16 +157,10 @@ async fn stuck_lock_is_cured_from_its_finding() {
 
     open_screen(&browser, &fixture.console, &format!("lock?path={lock}")).await;
     let cure = "[data-testid=finding][data-code=watches_later] [data-testid=cure]";
-    browser
-        .wait_for_text(cure, "its explanation", |text| {
-            text.contains("kazoo before 2.9") && text.contains(writer)
-        })
-        .await;
+    browser.wait_for_texts(cure, &["kazoo before 2.9", writer]).await;
     check_appearance(&browser, "cure").await;
     browser.click_selector(&format!("{cure} [data-testid=cure-button]")).await;
-    browser
-        .wait_for_text(PLAN_DIALOG, "its plan", |text| text.contains("old reader") && text.contains(writer))
-        .await;
+    browser.wait_for_texts(PLAN_DIALOG, &["old reader", writer]).await;
     confirm_plan(&browser, "an old kazoo", "readers").await;
     let event = tokio::time::timeout(Duration::from_secs(5), watcher.changed()).await;
     assert!(event.is_ok(), "the reader is notified");

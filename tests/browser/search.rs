@@ -24,11 +24,7 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     open_screen(&browser, &fixture.console, "overview").await;
     open_finder(&browser).await;
     browser.type_keys("MAX_BATCH").await;
-    browser
-        .wait_for_text("#found", "both znodes and a link", |text| {
-            text.contains("/config/importer") && text.contains("All results")
-        })
-        .await;
+    browser.wait_for_texts("#found", &["/config/importer", "All results"]).await;
     browser.type_keys(&[Key::Down, Key::Down, Key::Enter].map(|key| key.to_string()).concat()).await;
     wait_for_rows(&browser, "search", &["/config/billing", "/config/importer"]).await;
     assert_eq!(browser.location().await, "/c/test/search?q=MAX_BATCH");
@@ -37,35 +33,33 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
 
     wait_for_focus(&browser, "[data-testid=filter]").await;
     browser.type_keys(&[Key::Down, Key::Down, Key::Enter].map(|key| key.to_string()).concat()).await;
-    browser.wait_for_text("[data-testid=node-panel]", "the data", |text| text.contains("50")).await;
+    browser.wait_for_text("[data-testid=node-panel]", "50").await;
     assert_eq!(browser.location().await, "/c/test/tree?path=/config/importer");
 
     // The link shows the same results.
     open_screen(&browser, &fixture.console, "search?q=data:max_batch%20path:/config").await;
     wait_for_rows(&browser, "search", &["/config/billing", "/config/importer"]).await;
     browser.fill("filter", "batch-").await;
-    browser.wait_for_text(PROGRESS, "the first matches", |text| text.starts_with("100 matches")).await;
+    browser.wait_until_text(PROGRESS, "the first matches", |text| text.starts_with("100 matches")).await;
     tab_to(&browser, "[data-testid=search-on]").await;
-    browser.type_keys(&Key::Enter.to_string()).await;
-    browser.wait_for_text(PROGRESS, "more matches", |text| text.starts_with("200 matches")).await;
+    browser.press_key(Key::Enter).await;
+    browser.wait_until_text(PROGRESS, "more matches", |text| text.starts_with("200 matches")).await;
     browser.fill("filter", "nothing-like-this").await;
-    browser
-        .wait_for_text("[data-testid=empty]", "the searched part", |text| text.contains("No matches in"))
-        .await;
+    browser.wait_for_text("[data-testid=empty]", "No matches in").await;
     check_appearance(&browser, "search-nothing-found").await;
 
     let large = [&[b'x'; 5_000][..], b"needle"].concat();
     zookeeper::put(&client, "/config/large", &large).await;
     fixture.console.wait_for_version("/config/large", 0).await;
     browser.fill("filter", "needle").await;
-    browser.wait_for_text(ALL_DATA, "the number of znodes", |text| text.contains("1 large znode")).await;
+    browser.wait_for_text(ALL_DATA, "1 large znode").await;
     tab_to(&browser, ALL_DATA).await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     wait_for_rows(&browser, "search", &["/config/large"]).await;
     wait_for_focus(&browser, ALL_DATA).await;
 
     browser.fill("filter", "size:many").await;
-    browser.wait_for_text(ERROR, "the position", |text| text.contains("character 1")).await;
+    browser.wait_for_text(ERROR, "character 1").await;
     // The browser logs the refused request.
     browser.clear_console_errors().await;
     browser.close().await;

@@ -1,12 +1,15 @@
 //! Secrets stay out of URLs, storage, the browser's console and the Referer header.
 
+use fantoccini::key::Key;
 use harness::browser::{Browser, BrowserOptions};
 use harness::idp::{CLIENT_ID, CLIENT_SECRET, Idp, TokenSignature};
 use harness::user::PASSWORD;
 use harness::{Console, zookeeper};
 use serde_json::{Value, json};
 
-use crate::helpers::{PLAN_DIALOG, SIGN_IN_PAGE, sign_in, start_with_users, wait_until_live};
+use crate::helpers::{
+    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_PAGE, sign_in, start_with_users, wait_until_live,
+};
 
 /// Name and value.
 type Secret = (&'static str, String);
@@ -35,11 +38,7 @@ async fn assert_no_leak(
             for key in ["url", "documentURL"] {
                 places.push((key, params[key].to_string()));
             }
-            for headers in [&params["headers"], &params["request"]["headers"]] {
-                let referer = headers.as_object().into_iter().flatten();
-                let referer = referer.filter(|(header, _)| header.eq_ignore_ascii_case("referer"));
-                places.extend(referer.map(|(_, value)| ("a Referer", value.to_string())));
-            }
+            places.push(("a Referer", header_values(event, "referer").concat()));
             let sent = &params["request"]["postData"];
             let signs_in = params["request"]["url"].as_str().is_some_and(|url| {
                 ["/api/v1/login", "/api/v1/session/step-up"].iter().any(|path| url.ends_with(path))
@@ -69,11 +68,8 @@ async fn browser_keeps_no_secrets() {
     let rules = "[[policy]]\npath = '/pay/**'\nrequire = { step_up = '10s' }\n";
     let Some(fixture) = start_with_users(rules).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) =
-        Browser::start_with(BrowserOptions { record_network: true, ..BrowserOptions::default() }).await
-    else {
-        return;
-    };
+    let options = BrowserOptions { record_network: true, ..BrowserOptions::default() };
+    let Some(browser) = Browser::start_with(options).await else { return };
     let observer = fixture.client().await;
     kazoo.create_client("w", "Lock", "/pay/lock", json!({})).await;
     kazoo.hold("w").await;
@@ -87,7 +83,7 @@ async fn browser_keeps_no_secrets() {
     browser.fill("sign-in-user", "ann").await;
     browser.fill("sign-in-password", wrong).await;
     browser.click("sign-in-button").await;
-    browser.wait_for_text("[data-testid=sign-in-said]", "the reason", |text| text.len() > 10).await;
+    browser.wait_until_text("[data-testid=sign-in-said]", "the reason", |text| text.len() > 10).await;
     assert_no_leak(&browser, &mut events, &mut log, &secrets, "a wrong password").await;
     browser.reload().await;
     sign_in(&browser, "ann").await;
@@ -97,13 +93,13 @@ async fn browser_keeps_no_secrets() {
 
     // Entering the password again changes the session id.
     tokio::time::sleep(std::time::Duration::from_secs(11)).await;
-    browser.click_selector("[data-testid=lock-page] [data-testid=release-button]").await;
+    browser.click_selector(RELEASE_BUTTON).await;
     browser.fill("plan-reason", "it hangs").await;
     browser.fill("plan-confirm", "lock").await;
     browser.click("plan-execute").await;
     browser.fill("prove-password", PASSWORD).await;
     browser.click("prove-execute").await;
-    browser.wait_for_attribute("[data-testid=plan-outcome]", "data-outcome", "done").await;
+    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
     secrets.push(session_id(&browser).await);
     assert_ne!(secrets[2], secrets[3], "the session id has changed");
     browser.click("plan-close").await;
@@ -111,7 +107,7 @@ async fn browser_keeps_no_secrets() {
     browser.click("person").await;
     browser.click("sign-ins-button").await;
     browser.find("[data-testid=sign-in-row]").await;
-    browser.type_keys("\u{e00c}").await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone("[data-testid=sign-ins-dialog]").await;
     for screen in ["audit", "events", "approvals", "overview"] {
         browser.open(&fixture.console.url(&format!("/c/test/{screen}"))).await;
@@ -151,18 +147,14 @@ fn assert_traffic_was_recorded(events: &[Value]) {
 
 #[tokio::test]
 async fn oidc_sign_in_leaves_no_code_in_browser() {
-    let Some(browser) =
-        Browser::start_with(BrowserOptions { record_network: true, ..BrowserOptions::default() }).await
-    else {
-        return;
-    };
+    let options = BrowserOptions { record_network: true, ..BrowserOptions::default() };
+    let Some(browser) = Browser::start_with(options).await else { return };
     let idp = Idp::start().await;
     let folder = tempfile::tempdir().unwrap();
     let secret = harness::write_private_file(folder.path(), "secret", CLIENT_SECRET);
-    let port = free_port();
     let toml = format!(
         "[auth]\nmode = 'oidc'\n[auth.oidc]\nissuer = '{}'\nclient_id = '{CLIENT_ID}'\nclient_secret_file = '{}'\n\
-         redirect_url = 'http://127.0.0.1:{port}/oidc/callback'\nroles = {{ admin = ['zk'] }}\n",
+         redirect_url = 'http://127.0.0.1:9180/oidc/callback'\nroles = {{ admin = ['zk'] }}\n",
         idp.issuer,
         secret.display()
     );
@@ -174,11 +166,8 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         browser.open(&format!("{base}/login?back=/c/test/locks")).await;
         let href = browser.find("[data-testid=sign-in-provider]").await.attr("href").await.unwrap().unwrap();
         // The test's provider has no sign-in page, so the test follows the redirects itself.
-        let start = format!(
-            "const done = arguments[0]; fetch({href:?}, {{redirect: 'manual'}}).then(answer => done(answer.type))"
-        );
-        let answer = browser.client().execute_async(&start, Vec::new()).await.unwrap();
-        assert_eq!(answer, "opaqueredirect");
+        let start = format!("fetch({href:?}, {{redirect: 'manual'}}).then(response => done(response.type))");
+        assert_eq!(browser.async_script(&start).await, "opaqueredirect");
         let begun = provider_redirect(&browser).await;
         let asked = harness::idp::AuthorizationRequest::read(&begun);
         let code = idp.issue_code(&asked, Some(&idp.claims(&asked, "sub-1", groups)), signed);
@@ -191,17 +180,13 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         (vec!["zk"], TokenSignature::Foreign, "refused", "rejected the sign-in"),
     ] {
         go(&groups, signed).await;
-        let log = browser
-            .wait_for_text("[data-testid=sign-in-why]", "the reason", |text| text.contains(expected))
-            .await;
+        let log = browser.wait_for_text("[data-testid=sign-in-why]", expected).await;
         assert!(log.ends_with('.'), "a full sentence: {log}");
         assert_eq!(browser.location().await, format!("/login?why={why}"));
         browser.find("[data-testid=sign-in-provider]").await;
     }
     browser.open(&format!("{base}/oidc/callback?code=x&state=y")).await;
-    browser
-        .wait_for_text("[data-testid=sign-in-why]", "the reason", |text| text.contains("Sign in again"))
-        .await;
+    browser.wait_for_text("[data-testid=sign-in-why]", "Sign in again").await;
     browser.open(&format!("{base}/login?why=%3Cb%3Ecall+0800%3C/b%3E")).await;
     browser.find("[data-testid=sign-in-provider]").await;
     assert_eq!(browser.count("[data-testid=sign-in-why]").await, 0, "unknown reasons are not shown");
@@ -220,38 +205,24 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         );
     }
     let events = browser.network_events().await;
-    let headers =
-        events.iter().flat_map(|event| [&event["params"]["headers"], &event["params"]["request"]["headers"]]);
-    let referers: Vec<_> = headers
-        .filter_map(|headers| {
-            headers.as_object()?.iter().find(|(name, _)| name.eq_ignore_ascii_case("referer"))
-        })
-        .filter(|(_, value)| *value != &json!(""))
-        .collect();
+    let referers: String = events.iter().flat_map(|event| header_values(event, "referer")).collect();
     assert!(referers.is_empty(), "no request has a Referer: {referers:?}");
     browser.clear_console_errors().await;
     browser.close().await;
 }
 
-/// The last redirect that the browser saw.
+/// The target of the last redirect. The browser reports it with a delay.
 async fn provider_redirect(browser: &Browser) -> String {
-    let mut seen = Vec::new();
-    for _ in 0..100 {
-        // The browser reports it with a delay.
-        seen.extend(browser.network_events().await);
-        let location = seen.iter().rev().find_map(|event| {
-            let headers = event["params"]["headers"].as_object()?;
-            let (_, location) = headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("location"))?;
-            location.as_str().map(str::to_owned)
-        });
-        if let Some(location) = location {
-            return location;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
-    panic!("a redirect to the provider: {seen:?}")
+    let last_location = async || {
+        let events = browser.network_events().await;
+        events.iter().rev().find_map(|event| header_values(event, "location").pop()).ok_or(())
+    };
+    browser.wait_for("the console redirects to the provider", last_location).await
 }
 
-fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+fn header_values(event: &Value, name: &str) -> Vec<String> {
+    let lists = [&event["params"]["headers"], &event["params"]["request"]["headers"]];
+    let headers = lists.into_iter().filter_map(Value::as_object).flatten();
+    let matches = headers.filter(|(header, _)| header.eq_ignore_ascii_case(name));
+    matches.map(|(_, value)| value.as_str().unwrap().to_owned()).collect()
 }

@@ -1,8 +1,8 @@
 //! The sessions page shows what the API returns.
 
 use fantoccini::key::Key;
-use harness::browser::{Browser, PAGE_TIMEOUT};
-use harness::eventually;
+use harness::browser::Browser;
+use harness::{TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 
@@ -29,7 +29,7 @@ async fn session_is_found_opened_and_updated() {
     }
     kazoo.queue_up(&observer, LOCK, &["holder"]).await;
     kazoo.queue_up(&observer, OTHER, &["other holder", "waiter"]).await;
-    let reported = eventually("it holds one and waits for one", PAGE_TIMEOUT, async || {
+    let reported = eventually("it holds one and waits for one", TIMEOUT, async || {
         let found: Vec<ClientSessionBody> =
             fixture.console.get_json(&format!("/clusters/test/sessions?q={session}")).await;
         match found.as_slice() {
@@ -42,32 +42,25 @@ async fn session_is_found_opened_and_updated() {
 
     open_screen(&browser, &fixture.console, "overview").await;
     browser.type_keys("gs").await;
-    browser.wait_for_text("h1", "the sessions", |text| text.starts_with("Sessions")).await;
+    browser.wait_until_text("h1", "the sessions", |text| text.starts_with("Sessions")).await;
     browser.type_keys("/").await;
     wait_for_focus(&browser, "[data-testid=filter]").await;
     browser.type_keys(&session).await;
     let row = format!("[data-testid=session-row][data-session='{session}']");
-    browser
-        .wait_for("only this session", async || match browser.count("[data-testid=session-row]").await {
-            1 => Ok(()),
-            rows => Err(rows),
-        })
-        .await;
+    browser.wait_for_count("[data-testid=session-row]", 1).await;
     let client = reported.client_info.client.clone().unwrap_or_default();
-    let shown = browser
-        .wait_for_text(&row, "its locks", |text| text.contains("lock") && text.contains("other"))
-        .await;
+    let shown = browser.wait_for_texts(&row, &["lock", "other"]).await;
     assert!(shown.contains(reported.identity.as_deref().unwrap_or(&client)), "{shown}");
     assert!(shown.contains(&client), "{shown}");
     browser.script("document.activeElement.blur()").await;
     browser.type_keys("j").await;
     wait_for_focus(&browser, &row).await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    browser.press_key(Key::Enter).await;
     let page = format!("[data-testid=session-page][data-session='{session}']");
     let detail: ClientSessionDetail =
         fixture.console.get_json(&format!("/clusters/test/sessions/at?session={session}")).await;
     let text = browser
-        .wait_for_text(&page, "all its znodes", |text| {
+        .wait_until_text(&page, "all its znodes", |text| {
             // A shortened path consists of several elements.
             let text: String = text.split_whitespace().collect();
             detail.ephemerals.iter().all(|path| text.contains(path.as_str()))
@@ -83,13 +76,8 @@ async fn session_is_found_opened_and_updated() {
     }
 
     kazoo.release("other holder").await.unwrap();
-    browser
-        .wait_for("it holds both", async || {
-            let locks = browser.attributes(&format!("{page} [data-testid=session-holds]"), "data-path").await;
-            if locks.len() == 2 { Ok(()) } else { Err(locks) }
-        })
-        .await;
-    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.wait_for_count(&format!("{page} [data-testid=session-holds]"), 2).await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone(&page).await;
     browser.close().await;
 }

@@ -1,5 +1,6 @@
 //! Signing in, and what users with different roles see.
 
+use fantoccini::key::Key;
 use harness::browser::{Browser, SCREEN_WIDTHS};
 use harness::user::PASSWORD;
 use harness::{User, zookeeper};
@@ -7,13 +8,12 @@ use serde_json::json;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    PLAN_DIALOG, SIGN_IN_PAGE, has_focus, open_as, open_screen, row_selector, short_pause, sign_in,
-    start_with_users, wait_until_live,
+    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_PAGE, has_focus, open_as, open_screen, row_selector,
+    short_pause, sign_in, start_with_users, wait_until_live,
 };
 
 const ERROR: &str = "[data-testid=sign-in-said]";
 const FROZEN: &str = "[data-testid=frozen]";
-const RELEASE: &str = "[data-testid=lock-page] [data-testid=release-button]";
 
 #[tokio::test]
 pub(crate) async fn sign_in_returns_to_requested_url() {
@@ -37,8 +37,8 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
     for user in ["ann", "nobody"] {
         browser.fill("sign-in-user", user).await;
         browser.fill("sign-in-password", "not it").await;
-        browser.type_keys("\u{e007}").await;
-        messages.push(browser.wait_for_text(ERROR, "the reason", |text| text.len() > 10).await);
+        browser.press_key(Key::Enter).await;
+        messages.push(browser.wait_until_text(ERROR, "the reason", |text| text.len() > 10).await);
         browser
             .wait_for("the password has the focus, and is empty", async || {
                 has_focus(&browser, "[data-testid=sign-in-password]").await?;
@@ -54,7 +54,7 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
     sign_in(&browser, "ann").await;
     wait_until_live(&browser).await;
     assert_eq!(browser.location().await, address);
-    browser.wait_for_text("[data-testid=person]", "the user", |text| text.contains("ann")).await;
+    browser.wait_for_text("[data-testid=person]", "ann").await;
 
     browser.click("person").await;
     browser.click("sign-out").await;
@@ -90,21 +90,21 @@ async fn viewer_buttons_explain_missing_permission() {
     kazoo.hold("w").await;
     open_as(&browser, &fixture.console, "vic", "locks").await;
     let lock = row_selector("lock", "/app/locks/billing");
-    browser.wait_for_text(&lock, "the list of locks", |text| text.contains("billing")).await;
+    browser.wait_for_text(&lock, "billing").await;
     browser.click_selector(&lock).await;
-    browser.find(RELEASE).await;
-    browser.wait_until_enabled(RELEASE, false).await;
-    let reason = browser.attribute(RELEASE, "aria-description").await.unwrap_or_default();
+    browser.find(RELEASE_BUTTON).await;
+    browser.wait_until_enabled(RELEASE_BUTTON, false).await;
+    let reason = browser.attribute(RELEASE_BUTTON, "aria-description").await.unwrap_or_default();
     assert!(reason.contains("viewer") && reason.contains("operator"), "{reason}");
 
     // The environment is named, not only coloured.
     let label = "[data-testid=environment]";
-    browser.wait_for_text(label, "the environment", |text| text.to_lowercase().contains("prod-eu")).await;
+    browser.wait_until_text(label, "the environment", |text| text.to_lowercase().contains("prod-eu")).await;
     assert_eq!(browser.attribute(label, "data-colour").await.as_deref(), Some("red"));
     assert_eq!(browser.count(&format!("{label} svg")).await, 1);
     browser.set_width(SCREEN_WIDTHS[1]).await;
     browser.click("person").await;
-    browser.wait_for_text("[data-testid=person-menu]", "the role", |text| text.contains("viewer")).await;
+    browser.wait_for_text("[data-testid=person-menu]", "viewer").await;
     browser.wait_until_enabled("[data-testid=freeze-button]", false).await;
     assert_eq!(browser.horizontal_overflow().await, 0, "it scrolls sideways");
     browser.screenshot("person-390").await;
@@ -120,7 +120,7 @@ async fn freeze_disables_actions_for_all_users() {
     kazoo.hold("w").await;
     for (browser, name) in [(&ann, "ann"), (&bob, "bob")] {
         open_as(browser, &fixture.console, name, "lock?path=/app/locks/billing").await;
-        browser.wait_until_enabled(RELEASE, true).await;
+        browser.wait_until_enabled(RELEASE_BUTTON, true).await;
     }
 
     ann.click("person").await;
@@ -129,12 +129,10 @@ async fn freeze_disables_actions_for_all_users() {
     ann.fill("freeze-reason", "two people at once").await;
     ann.click("freeze-execute").await;
     for browser in [&ann, &bob] {
-        let banner = browser
-            .wait_for_text(FROZEN, "name and reason", |text| text.contains("two people at once"))
-            .await;
+        let banner = browser.wait_for_text(FROZEN, "two people at once").await;
         assert!(banner.contains("ann"), "{banner}");
-        browser.wait_until_enabled(RELEASE, false).await;
-        let reason = browser.attribute(RELEASE, "aria-description").await.unwrap_or_default();
+        browser.wait_until_enabled(RELEASE_BUTTON, false).await;
+        let reason = browser.attribute(RELEASE_BUTTON, "aria-description").await.unwrap_or_default();
         assert!(reason.contains("two people at once"), "{reason}");
     }
     check_appearance(&ann, "frozen").await;
@@ -145,7 +143,7 @@ async fn freeze_disables_actions_for_all_users() {
     bob.click("freeze-execute").await;
     for browser in [&ann, &bob] {
         browser.wait_until_gone(FROZEN).await;
-        browser.wait_until_enabled(RELEASE, true).await;
+        browser.wait_until_enabled(RELEASE_BUTTON, true).await;
     }
     ann.close().await;
     bob.close().await;
@@ -162,17 +160,15 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     kazoo.hold("w").await;
     open_as(&browser, &fixture.console, "ann", "lock?path=/pay/lock").await;
     let signed_in = std::time::Instant::now();
-    browser.click_selector(RELEASE).await;
+    browser.click_selector(RELEASE_BUTTON).await;
     browser.fill("plan-reason", "the payment worker hangs").await;
     browser.fill("plan-confirm", "lock").await;
-    browser
-        .wait_for_text(PLAN_DIALOG, "that a ticket is missing", |text| text.contains("Enter a ticket."))
-        .await;
+    browser.wait_for_text(PLAN_DIALOG, "Enter a ticket.").await;
     let hint = browser.attribute("[data-testid=plan-ticket]", "placeholder").await;
     assert_eq!(hint.as_deref(), Some("INC-*"));
     browser.fill("plan-ticket", "CHG-1").await;
     browser.click("plan-execute").await;
-    browser.wait_for_text("[data-testid=plan-held]", "the reason", |text| text.contains("INC-*")).await;
+    browser.wait_for_text("[data-testid=plan-held]", "INC-*").await;
     browser.click("plan-look-again").await;
     browser.fill("plan-ticket", "INC-7").await;
 
@@ -182,13 +178,13 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     browser.test_id("plan-prove").await;
     browser.fill("prove-password", "not it").await;
     browser.click("prove-execute").await;
-    browser.wait_for_text("[data-testid=prove] [role=alert]", "the reason", |text| text.len() > 10).await;
+    browser.wait_until_text("[data-testid=prove] [role=alert]", "the reason", |text| text.len() > 10).await;
     browser.screenshot("sheet-prove").await;
     // Nothing was done.
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
     browser.fill("prove-password", PASSWORD).await;
     browser.click("prove-execute").await;
-    browser.wait_for_attribute("[data-testid=plan-outcome]", "data-outcome", "done").await;
+    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
     short_pause().await;
     browser.clear_console_errors().await;
     open_screen(&browser, &fixture.console, "locks").await;
@@ -218,16 +214,12 @@ async fn user_ends_own_sessions_elsewhere() {
     here.click_selector(&format!("{rows}[data-current=false] [data-testid=end-session]")).await;
     lost.find(SIGN_IN_PAGE).await;
     lost.clear_console_errors().await;
-    here.wait_for("one is left", async || match here.count(rows).await {
-        1 => Ok(()),
-        other => Err(other),
-    })
-    .await;
+    here.wait_for_count(rows, 1).await;
     assert_eq!(here.count("[data-testid=end-other-sessions]").await, 0, "there are no other sessions");
 
     sign_in(&lost, "ann").await;
     wait_until_live(&lost).await;
-    here.type_keys("\u{e00c}").await;
+    here.press_key(Key::Escape).await;
     here.wait_until_gone("[data-testid=sign-ins-dialog]").await;
     here.click("person").await;
     here.click("sign-ins-button").await;

@@ -26,9 +26,7 @@ async fn tree_shows_large_directory_and_html_as_text() {
     let console = Console::start_live(&zookeeper.connect()).await;
 
     open_screen(&browser, &console, "tree").await;
-    browser
-        .wait_for_text(&row_selector("tree", "/big"), "its children", |text| text.contains("100\u{202f}000"))
-        .await;
+    browser.wait_for_text(&row_selector("tree", "/big"), "100\u{202f}000").await;
     let rows = row_paths(&browser, "tree").await;
     assert!(!rows.contains(&"/tree/one".to_owned()), "closed directories are not loaded");
     check_changes(&browser, &client).await;
@@ -42,13 +40,13 @@ async fn check_changes(browser: &Browser, client: &Client) {
     toggle(browser, "/tree").await;
     toggle(browser, "/tree/one").await;
     browser.click_selector(&row_selector("tree", "/tree/one/two")).await;
-    browser.wait_for_text(PANEL, "the data", |text| text.contains("\"is\": \"JSON\"")).await;
+    browser.wait_for_text(PANEL, "\"is\": \"JSON\"").await;
     assert!(browser.location().await.ends_with("/tree?path=/tree/one/two"));
     client.set_data("/tree/one/two", b"other data", None).await.unwrap();
-    browser.wait_for_text(PANEL, "the new data", |text| text.contains("other data")).await;
+    browser.wait_for_text(PANEL, "other data").await;
     client.delete("/tree/one/two", None).await.unwrap();
     browser.wait_until_gone(&row_selector("tree", "/tree/one/two")).await;
-    browser.wait_for_text(PANEL, "that it was deleted", |text| text.contains("Znode not found")).await;
+    browser.wait_for_text(PANEL, "Znode not found").await;
 
     let last = "[...document.querySelectorAll('[data-testid=tree-row]')].map(row => row.dataset.path)\
                 .filter(path => path.startsWith('/tree/one/')).at(-1) ?? null";
@@ -73,9 +71,9 @@ async fn check_decoded_item(browser: &Browser, client: &Client) {
     toggle(browser, "/workers").await;
     toggle(browser, "/workers/jobs").await;
     browser.click_selector(&row_selector("tree", item)).await;
-    browser.wait_for_text(PANEL, "the item's data", |text| text.contains("\"to\": \"ana\"")).await;
+    browser.wait_for_text(PANEL, "\"to\": \"ana\"").await;
     browser.click("framing").await;
-    browser.wait_for_text(PANEL, "the data", |text| text.contains("00 01 00 01 01")).await;
+    browser.wait_for_text(PANEL, "00 01 00 01 01").await;
     toggle(browser, "/workers").await;
 }
 
@@ -85,9 +83,9 @@ async fn check_html_is_text(browser: &Browser, client: &Client) {
     zookeeper::put(client, &format!("/html/{name}"), data.as_bytes()).await;
     toggle(browser, "/html").await;
     let stranger = format!("{ROWS}[data-path^='/html/']");
-    browser.wait_for_text(&stranger, "the name", |text| text.contains(name)).await;
+    browser.wait_for_text(&stranger, name).await;
     browser.click_selector(&stranger).await;
-    browser.wait_for_text(PANEL, "the data", |text| text.contains(data)).await;
+    browser.wait_for_text(PANEL, data).await;
     short_pause().await;
     assert_eq!(browser.script("return window.harmed ?? null").await, Value::Null, "a script ran");
     assert_eq!(browser.count("main img, main script").await, 0);
@@ -160,9 +158,9 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
     open_screen(&browser, &fixture.console, "tree?path=/values").await;
     wait_for_rows(&browser, "child", &["/values/billing", "/values/importer", "/values/mail"]).await;
     let billing = row_selector("child", "/values/billing");
-    browser.wait_for_text(&billing, "its value", |text| text.contains("{\"max\": 500}")).await;
+    browser.wait_for_text(&billing, "{\"max\": 500}").await;
     client.set_data("/values/billing", b"changed", None).await.unwrap();
-    browser.wait_for_text(&billing, "the new value", |text| text.contains("changed")).await;
+    browser.wait_for_text(&billing, "changed").await;
 
     browser.click_selector("[data-testid=tree-sort] option[value=size]").await;
     wait_for_rows(&browser, "child", &["/values/importer", "/values/billing", "/values/mail"]).await;
@@ -171,11 +169,11 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
     browser.fill("filter", "B").await;
     wait_for_rows(&browser, "child", &["/values/billing"]).await;
     browser.wait_until_gone(&row_selector("tree", "/values/mail")).await;
-    browser.wait_for_text("main", "the number of matches", |text| text.contains("1 match in /values")).await;
+    browser.wait_for_text("main", "1 match in /values").await;
 
     // The filter stays while its results are opened, and ends with another directory.
     browser.click_selector(&billing).await;
-    browser.wait_for_text(PANEL, "the data", |text| text.contains("changed")).await;
+    browser.wait_for_text(PANEL, "changed").await;
     wait_for_focus(&browser, &row_selector("tree", "/values/billing")).await;
     assert_eq!(browser.count(&row_selector("tree", "/values/mail")).await, 0);
     browser.click_selector(&row_selector("tree", "/")).await;
@@ -194,7 +192,7 @@ async fn data_of_a_parent_is_shown_beside_its_children() {
     fixture.console.wait_for_znode("/parent/child").await;
     open_screen(&browser, &fixture.console, "tree?path=/parent").await;
     wait_for_rows(&browser, "child", &["/parent/child"]).await;
-    browser.wait_for_text("pre.data", "the data", |text| text == "its own data").await;
+    browser.wait_for_exact_text("pre.data", "its own data").await;
     browser.close().await;
 }
 

@@ -12,7 +12,10 @@ use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::ZnodePath;
 
 use crate::FIXTURE;
-use crate::helpers::{EXECUTE, PLAN_DIALOG, open_as, open_screen, plan_text, row_selector, start_with_users};
+use crate::helpers::{
+    EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, plan_text, row_selector,
+    start_with_users,
+};
 
 /// Returns scripts that ran, elements that were injected, and invisible characters.
 const FIND_PROBLEMS: &str = r#"
@@ -50,9 +53,7 @@ async fn navigate(browser: &Browser, address: &str) {
 }
 
 async fn wait_for_drawing(browser: &Browser) {
-    let frames =
-        "const done = arguments[0]; requestAnimationFrame(() => requestAnimationFrame(() => done(true)))";
-    browser.client().execute_async(frames, Vec::new()).await.unwrap();
+    browser.async_script("requestAnimationFrame(() => requestAnimationFrame(done))").await;
 }
 
 /// Checks all rows of a list, and returns how many there are.
@@ -61,10 +62,7 @@ async fn scroll_through(browser: &Browser, what: &str) -> usize {
     loop {
         wait_for_drawing(browser).await;
         assert_harmless(browser, what).await;
-        let rows = browser
-            .script("return [...document.querySelectorAll('[data-path]')].map(row => row.dataset.path)")
-            .await;
-        seen.extend(rows.as_array().unwrap().iter().filter_map(|row| row.as_str().map(str::to_owned)));
+        seen.extend(browser.attributes("[data-path]", "data-path").await);
         let more = "const list = [...document.querySelectorAll('main *')].filter(element =>
                 element.scrollHeight > element.clientHeight + 2 && ['auto', 'scroll'].includes(getComputedStyle(element).overflowY))
                 .sort((a, b) => b.scrollHeight - a.scrollHeight)[0];
@@ -130,8 +128,8 @@ async fn untrusted_text_is_harmless_on_every_screen() {
         let path = format!("/hostile/data/n{place:03}");
         navigate(&browser, &format!("/c/test/tree?path={}", encode_query(&path))).await;
         let name = format!("n{place:03}");
-        browser.wait_for_text(".crumbs", &name, |text| text.contains(&name)).await;
-        browser.wait_for_text("[data-testid=node-panel]", "its ACL", |text| text.contains("Access")).await;
+        browser.wait_for_text(".crumbs", &name).await;
+        browser.wait_for_text("[data-testid=node-panel]", "Access").await;
         assert_harmless(&browser, &format!("{path}: {:?}", untrusted_strings()[place])).await;
     }
     for name in &names {
@@ -186,7 +184,7 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
     for name in names.iter().step_by(7) {
         let path = encode_query(&format!("/hostile/locks/{name}"));
         open_screen(browser, &fixture.console, &format!("lock?path={path}")).await;
-        browser.click_selector("[data-testid=lock-page] [data-testid=release-button]").await;
+        browser.click_selector(RELEASE_BUTTON).await;
         plan_text(browser).await;
         browser.fill("plan-reason", "<b data-evil>x</b>").await;
         assert_harmless(browser, &format!("the plan for {name:?}")).await;
@@ -200,9 +198,7 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
     open_screen(browser, &fixture.console, "locks").await;
     browser.click("person").await;
     browser.click("sign-ins-button").await;
-    browser
-        .wait_for_text("[data-testid=sign-ins-dialog]", "the user agent", |text| text.contains("data-evil"))
-        .await;
+    browser.wait_for_text("[data-testid=sign-ins-dialog]", "data-evil").await;
     assert_harmless(browser, "the list of sessions").await;
 }
 
@@ -215,12 +211,12 @@ async fn check_prototype_names(browser: &Browser) {
     {
         navigate(browser, &format!("/c/test/tree?path=/hostile/data/n{place:03}")).await;
         let key = if text.contains("__proto__") { "__proto__" } else { "constructor" };
-        browser.wait_for_text("[data-testid=node-panel] pre", text, |shown| shown.contains(key)).await;
+        browser.wait_for_text("[data-testid=node-panel] pre", key).await;
         assert_harmless(browser, text).await;
     }
     for name in ["__proto__", "constructor", "toString"] {
         navigate(browser, &format!("/c/test/tree?path=/hostile/tree/{name}")).await;
-        browser.wait_for_text("[data-testid=node-panel]", name, |text| text.contains(name)).await;
+        browser.wait_for_text("[data-testid=node-panel]", name).await;
     }
 }
 
@@ -237,7 +233,7 @@ async fn page_and_server_escape_the_same_characters() {
             if (document.createTextNode(c).data !== c) found.push(code);
         }
         return found;";
-    let page: Vec<u32> = serde_json::from_value(browser.script(script).await).unwrap();
+    let page: Vec<u32> = browser.script_as(script).await;
     let server: Vec<u32> =
         ('\0'..=char::MAX).filter(|c| zooscope_protocol::escape::is_invisible(*c)).map(u32::from).collect();
     assert_eq!(page, server);
@@ -341,20 +337,14 @@ async fn lookalike_name_does_not_confirm_plan() {
     assert_harmless(&browser, "the plan").await;
     browser.fill("plan-reason", "a test").await;
     for other in ["payments", "paystnem", queue.rsplit('/').next().unwrap()] {
-        browser
-            .client()
-            .execute("document.querySelector('[data-testid=plan-confirm]').value = ''", Vec::new())
-            .await
-            .unwrap();
+        browser.script("document.querySelector('[data-testid=plan-confirm]').value = ''").await;
         browser.fill("plan-confirm", other).await;
-        browser
-            .wait_for_text(PLAN_DIALOG, "that the text differs", |text| text.contains("The text is not"))
-            .await;
+        browser.wait_for_text(PLAN_DIALOG, "The text is not").await;
         assert!(!browser.is_enabled(EXECUTE).await, "{other:?} does not confirm it");
     }
     browser.fill("plan-confirm", name).await;
     browser.wait_until_enabled(EXECUTE, true).await;
     browser.click_selector(EXECUTE).await;
-    browser.wait_for_attribute("[data-testid=plan-outcome]", "data-outcome", "done").await;
+    browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
     browser.close().await;
 }

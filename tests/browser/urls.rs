@@ -39,26 +39,22 @@ async fn url_restores_its_screen() {
     kazoo.put("queue", "work").await;
     let item = zookeeper::wait_for_children(&observer, "/addresses/queue", 1).await.remove(0);
     fixture.console.wait_for_items("/addresses/queue", 1).await;
-    let encode = |path: &str| harness::console::encode_query(path);
-    let path = encode("/addresses/ü&=?#");
+    let path = harness::console::encode_query("/addresses/ü&=?#");
 
     for (screen, expected) in [
-        ("overview".to_owned(), "Overview"),
-        (format!("locks?q={}&sort=path", encode("/addresses/")), "/addresses/a b true|/addresses/a b false"),
-        (format!("lock?path={path}&q={}&sort=held", encode("/addresses/")), "/addresses/ü&=?# true"),
-        (format!("queues?q={}&sort=depth", encode("/addresses/")), "/addresses/queue false"),
-        (
-            format!("queue?path={}&item={item}&q={}", encode("/addresses/queue"), encode("/addresses/")),
-            "peek",
-        ),
-        (format!("tree?path={path}"), "/addresses/ü&=?# true"),
-        (format!("events?q={}", encode("path:/addresses/queue/** type:created")), "created"),
-        (format!("waits?session={session}"), "session-page"),
-        (format!("sessions?q={session}"), session.as_str()),
-        (format!("session?id={session}&q={session}"), "session-page"),
-        ("findings?code=herd".to_owned(), "findings-page"),
-        ("incidents".to_owned(), "incidents-page"),
-        ("recipes".to_owned(), "recipes-page"),
+        ("overview", "Overview"),
+        ("locks?q=/addresses/&sort=path", "/addresses/a b true|/addresses/a b false"),
+        (&format!("lock?path={path}&q=/addresses/&sort=held"), "/addresses/ü&=?# true"),
+        ("queues?q=/addresses/&sort=depth", "/addresses/queue false"),
+        (&format!("queue?path=/addresses/queue&item={item}&q=/addresses/"), "peek"),
+        (&format!("tree?path={path}"), "/addresses/ü&=?# true"),
+        ("events?q=path%3A/addresses/queue/%2A%2A%20type%3Acreated", "created"),
+        (&format!("waits?session={session}"), "session-page"),
+        (&format!("sessions?q={session}"), session.as_str()),
+        (&format!("session?id={session}&q={session}"), "session-page"),
+        ("findings?code=herd", "findings-page"),
+        ("incidents", "incidents-page"),
+        ("recipes", "recipes-page"),
     ] {
         let address = fixture.console.url(&format!("/c/test/{screen}"));
         browser.open(&address).await;
@@ -79,13 +75,9 @@ async fn url_restores_its_screen() {
     stable_screen_state(&browser, "Overview").await;
     assert_eq!(browser.location().await, "/c/test/overview");
     browser.open(&fixture.console.url("/c/nowhere/locks")).await;
-    browser
-        .wait_for_text("[data-testid=notice]", "the known clusters", |text| {
-            text.contains("Available clusters: test.")
-        })
-        .await;
+    browser.wait_for_text("[data-testid=notice]", "Available clusters: test.").await;
     browser.open(&fixture.console.url("/c/test/nothing")).await;
-    browser.wait_for_text("[data-testid=empty]", "an error", |text| text.contains("Page not found")).await;
+    browser.wait_for_text("[data-testid=empty]", "Page not found").await;
     // The browser logs an error for each refused stream of the unknown cluster.
     browser.clear_console_errors().await;
     browser.close().await;
@@ -99,7 +91,7 @@ async fn stable_screen_state(browser: &Browser, expected: &str) -> String {
         .wait_for(&format!("the page contains {expected}"), async || {
             // The parts of a screen arrive one after the other.
             tokio::time::sleep(Duration::from_millis(200)).await;
-            let now = browser.script(SCREEN_STATE).await.as_str().unwrap_or_default().to_owned();
+            let now: String = browser.script_as(SCREEN_STATE).await;
             let same = std::mem::replace(&mut before, now.clone()) == now;
             let complete = now.contains("\"bones\":0") && expected.split('|').any(|text| now.contains(text));
             if same && complete { Ok(now) } else { Err(now) }

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use fantoccini::key::Key;
-use harness::browser::{Browser, PAGE_TIMEOUT};
-use harness::eventually;
+use harness::browser::Browser;
+use harness::{TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::view::WaitGraph;
 
 use crate::FIXTURE;
-use crate::helpers::{has_focus, open_screen, tab_to};
+use crate::helpers::{open_screen, press_until_focused, tab_to};
 
 const LOCK: &str = "/waits/lock";
 const ROWS: &str = "[data-testid=wait-row][data-path='/waits/lock']";
@@ -25,7 +25,7 @@ async fn waits_match_api_and_open_sessions() {
         sessions.push(kazoo.create_client(name, "Lock", LOCK, json!({})).await);
     }
     kazoo.queue_up(&observer, LOCK, &["ann", "bob", "cid"]).await;
-    let expected: BTreeSet<(String, String)> = eventually("two wait", PAGE_TIMEOUT, async || {
+    let expected: BTreeSet<(String, String)> = eventually("two wait", TIMEOUT, async || {
         let graph: WaitGraph = fixture.console.get_json("/clusters/test/waits").await;
         let edges: BTreeSet<_> = graph
             .edges
@@ -40,7 +40,7 @@ async fn waits_match_api_and_open_sessions() {
 
     open_screen(&browser, &fixture.console, "locks").await;
     browser.type_keys("gw").await;
-    browser.wait_for_text("h1", "the waits", |text| text == "Waits").await;
+    browser.wait_for_exact_text("h1", "Waits").await;
     browser
         .wait_for("the edges of the API", async || {
             let waiters = browser.attributes(ROWS, "data-session").await;
@@ -55,43 +55,22 @@ async fn waits_match_api_and_open_sessions() {
     }
 
     let bob = format!("{ROWS}[data-session='{}']", sessions[1]);
-    browser
-        .wait_for("`j` moves to bob's row", async || {
-            let focused = has_focus(&browser, &bob).await;
-            if focused.is_err() {
-                browser.type_keys("j").await;
-            }
-            focused
-        })
-        .await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    press_until_focused(&browser, 'j', &bob).await;
+    browser.press_key(Key::Enter).await;
     let panel = format!("[data-testid=session-page][data-session='{}']", sessions[1]);
-    browser.wait_for_text(&panel, "what it waits for", |text| text.contains(LOCK)).await;
+    browser.wait_for_text(&panel, LOCK).await;
     assert!(browser.location().await.contains(&format!("/waits?session={}", sessions[1])));
-    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone(&panel).await;
 
     let node = format!("{graph} [data-testid=wait-node][data-session='{}']", sessions[0]);
     tab_to(&browser, &format!("{graph} [data-testid=wait-node]")).await;
-    browser
-        .wait_for("the arrow keys move to ann", async || {
-            let focused = has_focus(&browser, &node).await;
-            if focused.is_err() {
-                browser.type_keys(&Key::Down.to_string()).await;
-            }
-            focused
-        })
-        .await;
-    browser.type_keys(&Key::Enter.to_string()).await;
+    press_until_focused(&browser, Key::Down.into(), &node).await;
+    browser.press_key(Key::Enter).await;
     let panel = format!("[data-testid=session-page][data-session='{}']", sessions[0]);
-    browser.wait_for_text(&panel, "what it holds", |text| text.contains(LOCK)).await;
+    browser.wait_for_text(&panel, LOCK).await;
 
     kazoo.release("ann").await.unwrap();
-    browser
-        .wait_for("one row is left", async || match browser.count(ROWS).await {
-            1 => Ok(()),
-            rows => Err(rows),
-        })
-        .await;
+    browser.wait_for_count(ROWS, 1).await;
     browser.close().await;
 }

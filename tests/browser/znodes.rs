@@ -8,8 +8,8 @@ use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    OUTCOME, close_plan_by_keyboard, execute_by_keyboard, open_screen, press, row_selector, short_pause,
-    type_into, wait_for_focus,
+    OUTCOME, close_plan_by_keyboard, confirm_plan, execute_by_keyboard, open_screen, press, row_selector,
+    short_pause, type_into, wait_for_focus,
 };
 
 /// In the panel of the selected znode.
@@ -39,7 +39,7 @@ async fn znode_is_created_deleted_and_restored_by_keyboard() {
     let row = row_selector("tree", path);
     wait_for_focus(&browser, &row).await;
     open_menu(&browser).await;
-    browser.type_keys(&Key::Escape.to_string()).await;
+    browser.press_key(Key::Escape).await;
     wait_for_focus(&browser, &row).await;
     open_menu(&browser).await;
     press(&browser, "znode-delete").await;
@@ -67,9 +67,7 @@ async fn znode_is_created_in_each_width() {
         browser.click("znode-create").await;
         browser.fill("create-name", &width.to_string()).await;
         browser.click("create-review").await;
-        browser.fill("plan-reason", "a test").await;
-        browser.click("plan-execute").await;
-        browser.wait_for_attribute(OUTCOME, "data-outcome", "done").await;
+        confirm_plan(&browser, "a test", "").await;
         browser.click("plan-close").await;
         browser.find(&row_selector("child", &format!("/widths/{width}"))).await;
     }

@@ -5,20 +5,21 @@ mod driver;
 mod performance;
 mod queries;
 
+use std::error::Error;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use fantoccini::elements::Element;
+use fantoccini::key::Key;
 use fantoccini::{Client, ClientBuilder, Locator};
 use hyper_util::client::legacy::connect::HttpConnector;
 use parking_lot::Mutex;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::requirements::{MissingRequirement, is_root, or_skip};
+use crate::requirements::{is_root, or_skip};
 use driver::Driver;
 pub use performance::{Frames, Stopwatch};
-
-pub const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A desktop and a phone.
 pub const SCREEN_WIDTHS: [u32; 2] = [1440, 390];
@@ -39,13 +40,7 @@ pub struct BrowserOptions<'a> {
     pub record_network: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ColorScheme {
-    Light,
-    Dark,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Deserialize)]
 pub struct ConsoleLine {
     /// `SEVERE`, `WARNING`, `INFO` or `DEBUG`.
     pub level: String,
@@ -59,11 +54,7 @@ impl Browser {
     }
 
     pub async fn start_with(options: BrowserOptions<'_>) -> Option<Self> {
-        or_skip(Self::try_start(options).await)
-    }
-
-    async fn try_start(options: BrowserOptions<'_>) -> Result<Self, MissingRequirement> {
-        let driver = Driver::start().await?;
+        let driver = or_skip(Driver::start().await)?;
         let mut arguments = vec![
             "--headless=new".to_owned(),
             "--disable-gpu".to_owned(),
@@ -85,7 +76,7 @@ impl Browser {
         }
         let mut capabilities = serde_json::Map::new();
         capabilities
-            .insert("goog:chromeOptions".to_owned(), json!({"args": arguments, "binary": driver.chromium()}));
+            .insert("goog:chromeOptions".to_owned(), json!({"args": arguments, "binary": driver.chromium}));
         let mut logs = json!({"browser": "ALL"});
         if options.record_network {
             logs["performance"] = json!("ALL");
@@ -93,9 +84,10 @@ impl Browser {
         capabilities.insert("goog:loggingPrefs".to_owned(), logs);
         let mut builder = ClientBuilder::new(HttpConnector::new());
         let client = builder.capabilities(capabilities).connect(&driver.url("")).await;
-        let client = client.unwrap_or_else(|error| panic!("Chromium starts: {error}; {}", driver.log()));
+        let client =
+            client.unwrap_or_else(|error| panic!("cannot start Chromium: {error}; {}", driver.log()));
         let session = client.session_id().await.ok().flatten().expect("a chromedriver session");
-        Ok(Self { client, session, driver, console_errors: Mutex::default() })
+        Some(Self { client, session, driver, console_errors: Mutex::default() })
     }
 
     /// The fantoccini client, for everything else.
@@ -114,17 +106,9 @@ impl Browser {
 
     /// Waits for the first element that matches a CSS selector.
     pub async fn find(&self, selector: &str) -> Element {
-        let end = std::time::Instant::now() + PAGE_TIMEOUT;
-        loop {
-            // Navigation causes several kinds of errors, so retry after any of them.
-            match self.client.find(Locator::Css(selector)).await {
-                Ok(element) => return element,
-                Err(error) if std::time::Instant::now() > end => {
-                    self.fail(&format!("{selector}: {error}")).await;
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(25)).await,
-            }
-        }
+        // Navigation causes several kinds of errors, so retry after any of them.
+        self.wait_for(&format!("{selector} exists"), async || self.client.find(Locator::Css(selector)).await)
+            .await
     }
 
     pub async fn count(&self, selector: &str) -> usize {
@@ -139,20 +123,6 @@ impl Browser {
         }
     }
 
-    pub async fn wait_for_text(&self, selector: &str, what: &str, wanted: impl Fn(&str) -> bool) -> String {
-        let end = std::time::Instant::now() + PAGE_TIMEOUT;
-        loop {
-            let text = self.text(selector).await;
-            if wanted(&text) {
-                return text;
-            }
-            if std::time::Instant::now() > end {
-                self.fail(&format!("{selector} never shows {what}; it shows {text:?}")).await;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    }
-
     /// Clicks the element with this `data-testid` as soon as it is enabled.
     pub async fn click(&self, id: &str) {
         self.click_selector(&format!("[data-testid=\"{id}\"]")).await;
@@ -160,45 +130,28 @@ impl Browser {
 
     /// Clicks the first match as soon as it is enabled. Retries if the element moves.
     pub async fn click_selector(&self, selector: &str) {
-        let end = std::time::Instant::now() + PAGE_TIMEOUT;
-        loop {
+        self.wait_for(&format!("{selector} can be clicked"), async || -> Result<(), Box<dyn Error>> {
             let element = self.find(selector).await;
-            let clicked = match element.is_enabled().await {
-                Ok(true) => element.click().await,
-                other => other
-                    .map(|_| ())
-                    .and(Err(fantoccini::error::CmdError::NotJson("the element is disabled".to_owned()))),
-            };
-            match clicked {
-                Ok(()) => return,
-                Err(error) if std::time::Instant::now() > end => {
-                    self.fail(&format!("{selector} cannot be clicked: {error}")).await;
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        }
+            if element.is_enabled().await? { Ok(element.click().await?) } else { Err("disabled".into()) }
+        })
+        .await;
     }
 
+    /// Replaces the text of the field with this `data-testid`. Retries if the page replaces the field.
     pub async fn fill(&self, id: &str, text: &str) {
-        let end = std::time::Instant::now() + PAGE_TIMEOUT;
-        loop {
+        self.wait_for(&format!("{id} accepts text"), async || {
             let element = self.test_id(id).await;
-            // The page may replace the element in between.
-            let typed = match element.clear().await {
-                Ok(()) => element.send_keys(text).await,
-                error => error,
-            };
-            match typed {
-                Ok(()) => return,
-                Err(error) if std::time::Instant::now() > end => {
-                    self.fail(&format!("{id} accepts no text: {error}")).await;
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        }
+            element.clear().await?;
+            element.send_keys(text).await
+        })
+        .await;
     }
 
-    /// Types into the focused element. [`fantoccini::key::Key`] has the special keys.
+    pub async fn press_key(&self, key: Key) {
+        self.type_keys(&key.to_string()).await;
+    }
+
+    /// Types into the focused element.
     pub async fn type_keys(&self, keys: &str) {
         use fantoccini::actions::{InputSource as _, KeyAction, KeyActions};
         let mut actions = KeyActions::new("keyboard".to_owned());
@@ -209,38 +162,43 @@ impl Browser {
     }
 
     pub async fn script(&self, script: &str) -> Value {
-        self.client
-            .execute(script, Vec::new())
-            .await
-            .unwrap_or_else(|error| panic!("the script `{script}` runs: {error}"))
+        self.client.execute(script, Vec::new()).await.unwrap_or_else(|error| panic!("{script}: {error}"))
+    }
+
+    pub async fn script_as<T: DeserializeOwned>(&self, script: &str) -> T {
+        serde_json::from_value(self.script(script).await).unwrap_or_else(|error| panic!("{script}: {error}"))
+    }
+
+    /// Runs a script that passes its result to `done`.
+    pub async fn async_script(&self, script: &str) -> Value {
+        let script = format!("const done = arguments[0]; {script}");
+        let result = self.client.execute_async(&script, Vec::new()).await;
+        result.unwrap_or_else(|error| panic!("{script}: {error}"))
     }
 
     pub async fn set_width(&self, width: u32) {
         let metrics = json!({"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 600});
-        self.driver.devtools(&self.session, "Emulation.setDeviceMetricsOverride", metrics).await;
+        self.devtools("Emulation.setDeviceMetricsOverride", metrics).await;
     }
 
-    pub async fn set_color_scheme(&self, scheme: ColorScheme) {
-        let value = match scheme {
-            ColorScheme::Light => "light",
-            ColorScheme::Dark => "dark",
-        };
-        let media = json!({"features": [{"name": "prefers-color-scheme", "value": value}]});
-        self.driver.devtools(&self.session, "Emulation.setEmulatedMedia", media).await;
+    /// `scheme` is `light` or `dark`.
+    pub async fn set_color_scheme(&self, scheme: &str) {
+        let media = json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]});
+        self.devtools("Emulation.setEmulatedMedia", media).await;
     }
 
     /// Open connections stay open. Use a [`crate::proxy::Proxy`] to break those.
     pub async fn set_offline(&self, offline: bool) {
-        self.driver.devtools(&self.session, "Network.enable", json!({})).await;
+        self.devtools("Network.enable", json!({})).await;
         let network =
             json!({"offline": offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1});
-        self.driver.devtools(&self.session, "Network.emulateNetworkConditions", network).await;
+        self.devtools("Network.emulateNetworkConditions", network).await;
     }
 
     /// How many pixels the page is wider than the window.
     pub async fn horizontal_overflow(&self) -> i64 {
         let script = "return document.documentElement.scrollWidth - document.documentElement.clientWidth";
-        self.script(script).await.as_i64().unwrap_or(0)
+        self.script_as(script).await
     }
 
     /// Saves a screenshot as `NAME.png` in `ZOOSCOPE_SHOTS` or `target/shots`. Finishes animations first.
@@ -257,16 +215,10 @@ impl Browser {
         path
     }
 
-    /// The new lines on the browser's console.
+    /// The lines that the page has logged since the last call.
     pub async fn console_lines(&self) -> Vec<ConsoleLine> {
-        let lines = self.driver.log_lines(&self.session, "browser").await;
-        let text = |line: &Value, key: &str| line[key].as_str().unwrap_or_default().to_owned();
-        let lines: Vec<ConsoleLine> = lines
-            .iter()
-            .map(|line| ConsoleLine { level: text(line, "level"), message: text(line, "message") })
-            .collect();
-        let severe = lines.iter().filter(|line| line.level == "SEVERE").cloned();
-        self.console_errors.lock().extend(severe);
+        let lines = self.log_lines("browser").await;
+        self.console_errors.lock().extend(lines.iter().filter(|line| line.level == "SEVERE").cloned());
         lines
     }
 

@@ -4,6 +4,8 @@ use std::fs::Permissions;
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::Duration;
 
 pub mod alert_receiver;
 pub mod browser;
@@ -30,6 +32,16 @@ pub use fixture::{Fixture, SharedFixture};
 pub use peers::{ObjectState, Peer};
 pub use user::User;
 pub use wait::{TIMEOUT, eventually};
+
+/// Shared, because each new client loads the certificates of the system.
+pub static HTTP: LazyLock<reqwest::Client> = LazyLock::new(|| http_builder().build().expect("a client"));
+
+/// The client follows no redirects. It keeps no connections, because they end with the test that opened them.
+pub fn http_builder() -> reqwest::ClientBuilder {
+    install_tls_provider();
+    let builder = reqwest::Client::builder().timeout(Duration::from_secs(30)).pool_max_idle_per_host(0);
+    builder.redirect(reqwest::redirect::Policy::none())
+}
 
 /// Prints a line that the test runner does not capture.
 pub fn print_line(line: &str) {

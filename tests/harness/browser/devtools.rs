@@ -1,8 +1,9 @@
-//! Observes network traffic, storage and policy violations.
+//! Commands that fantoccini does not support: network traffic, storage and policy violations.
 
 use serde_json::{Value, json};
 
-use super::Browser;
+use super::{Browser, ConsoleLine};
+use crate::HTTP;
 
 /// Runs before the scripts of every page.
 const RECORD_CSP_VIOLATIONS: &str = "
@@ -11,7 +12,6 @@ const RECORD_CSP_VIOLATIONS: &str = "
         `${event.effectiveDirective}: ${event.blockedURI} ${event.sample} at ${location.pathname}`));";
 
 const READ_STORAGE: &str = "
-    const done = arguments[arguments.length - 1];
     (async () => {
         const kept = {
             local: {...localStorage}, session: {...sessionStorage}, cookie: document.cookie, state: history.state,
@@ -27,22 +27,19 @@ impl Browser {
     /// Must be called before the page is opened.
     pub async fn record_csp_violations(&self) {
         let source = json!({"source": RECORD_CSP_VIOLATIONS});
-        self.driver.devtools(&self.session, "Page.addScriptToEvaluateOnNewDocument", source).await;
+        self.devtools("Page.addScriptToEvaluateOnNewDocument", source).await;
     }
 
     /// Violations of the content security policy on the current page.
     pub async fn csp_violations(&self) -> Vec<String> {
-        let found = self.script("return window.forbidden").await;
-        let found =
-            found.as_array().unwrap_or_else(|| panic!("`record_csp_violations` was not called: {found}"));
-        found.iter().filter_map(|line| Some(line.as_str()?.to_owned())).collect()
+        self.script_as("return window.forbidden").await
     }
 
     /// The new network events of the DevTools protocol. Needs [`BrowserOptions::record_network`].
     pub async fn network_events(&self) -> Vec<Value> {
-        let lines = self.driver.log_lines(&self.session, "performance").await;
+        let lines = self.log_lines("performance").await;
         let events = lines.iter().filter_map(|line| {
-            let message: Value = serde_json::from_str(line["message"].as_str()?).ok()?;
+            let message: Value = serde_json::from_str(&line.message).ok()?;
             let event = message["message"].clone();
             event["method"].as_str()?.starts_with("Network.").then_some(event)
         });
@@ -51,9 +48,27 @@ impl Browser {
 
     /// Everything that the page has stored and can read.
     pub async fn stored_data(&self) -> String {
-        let kept = self.client.execute_async(READ_STORAGE, Vec::new()).await.expect("the script runs");
-        let kept = kept.as_str().unwrap_or_default().to_owned();
-        assert!(kept.starts_with('{'), "the storage can be read: {kept}");
-        kept
+        let stored = self.async_script(READ_STORAGE).await.as_str().unwrap_or_default().to_owned();
+        assert!(stored.starts_with('{'), "cannot read the storage: {stored}");
+        stored
+    }
+
+    /// Sends a command of the Chrome DevTools Protocol.
+    pub(super) async fn devtools(&self, command: &str, parameters: Value) -> Value {
+        self.post("goog/cdp/execute", &json!({"cmd": command, "params": parameters})).await
+    }
+
+    /// New lines of a log: `browser` is the console, `performance` has network events.
+    pub(super) async fn log_lines(&self, log: &str) -> Vec<ConsoleLine> {
+        serde_json::from_value(self.post("se/log", &json!({"type": log})).await).expect("log lines")
+    }
+
+    async fn post(&self, command: &str, body: &Value) -> Value {
+        let url = self.driver.url(&format!("/session/{}/{command}", self.session));
+        let response = HTTP.post(url).json(body).send().await.expect("chromedriver responds");
+        let status = response.status();
+        let mut reply: Value = response.json().await.expect("JSON");
+        assert!(status.is_success(), "chromedriver refused {body}: {reply}");
+        reply["value"].take()
     }
 }

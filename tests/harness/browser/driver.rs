@@ -1,11 +1,10 @@
-//! The chromedriver process, and commands that fantoccini does not support.
+//! The chromedriver process.
 
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use serde_json::{Value, json};
 use zooscope_demo::child::Child;
 
 use crate::requirements::{MissingRequirement, find_program};
@@ -19,8 +18,7 @@ pub(super) struct Driver {
     // Dropped before the directory that it uses.
     _child: Child,
     port: u16,
-    chromium: PathBuf,
-    http: reqwest::Client,
+    pub(super) chromium: PathBuf,
     directory: tempfile::TempDir,
 }
 
@@ -44,13 +42,7 @@ impl Driver {
             line.rsplit_once("successfully on port ")?.1.trim_end_matches('.').parse().ok()
         });
         let port = port.await.expect("chromedriver reports its port");
-        crate::install_tls_provider();
-        let http = reqwest::Client::builder().timeout(START_LIMIT).build().expect("a client");
-        Ok(Self { _child: child, port, chromium, http, directory })
-    }
-
-    pub(super) fn chromium(&self) -> &Path {
-        &self.chromium
+        Ok(Self { _child: child, port, chromium, directory })
     }
 
     pub(super) fn profile_directory(&self) -> PathBuf {
@@ -63,26 +55,5 @@ impl Driver {
 
     pub(super) fn url(&self, path: &str) -> String {
         format!("http://127.0.0.1:{}{path}", self.port)
-    }
-
-    /// A command of the Chrome DevTools Protocol.
-    pub(super) async fn devtools(&self, session: &str, command: &str, parameters: Value) -> Value {
-        let body = json!({"cmd": command, "params": parameters});
-        self.post(&format!("/session/{session}/goog/cdp/execute"), &body).await
-    }
-
-    /// New lines of a log: `browser` is the console, `performance` has network events.
-    pub(super) async fn log_lines(&self, session: &str, log: &str) -> Vec<Value> {
-        let answer = self.post(&format!("/session/{session}/se/log"), &json!({"type": log})).await;
-        answer.as_array().cloned().unwrap_or_default()
-    }
-
-    async fn post(&self, path: &str, body: &Value) -> Value {
-        let answer = self.http.post(self.url(path)).json(body).send().await;
-        let answer = answer.expect("chromedriver answers");
-        let status = answer.status();
-        let answer: Value = answer.json().await.expect("chromedriver answers with JSON");
-        assert!(status.is_success(), "chromedriver refuses {body}: {answer}");
-        answer["value"].clone()
     }
 }

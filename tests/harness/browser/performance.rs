@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Browser;
 
@@ -55,17 +55,11 @@ impl Browser {
         );
         self.script(&begin).await;
         tokio::time::sleep(span).await;
-        self.wait_for("all frames are measured", async || {
-            let over = self.script("return window.pace.over === true").await;
-            if over == json!(true) { Ok(()) } else { Err(over) }
-        })
-        .await;
-        let took = self.script("return window.pace.took").await;
-        let mut took: Vec<f64> = took.as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
+        self.wait_for_script("return window.pace.over", json!(true)).await;
+        let mut took: Vec<f64> = self.script_as("return window.pace.took").await;
         took.sort_by(f64::total_cmp);
-        let long = self.script("return window.pace.long").await;
         Frames {
-            long_tasks: long.as_u64().map_or(0, |long| long as usize),
+            long_tasks: self.script_as("return window.pace.long").await,
             count: took.len(),
             median: took.get(took.len() / 2).copied().unwrap_or_default(),
             longest: took.last().copied().unwrap_or_default(),
@@ -84,26 +78,19 @@ impl Browser {
 
     /// Milliseconds from a JavaScript statement until an expression is true.
     pub async fn time_until(&self, statement: &str, expression: &str) -> f64 {
-        let script = format!(
-            "const done = arguments[arguments.length - 1]; const start = performance.now(); {statement}; \
-             const look = () => {{ if ({expression}) done(performance.now() - start); else requestAnimationFrame(look); }}; look();"
-        );
-        let answer = self.client.execute_async(&script, Vec::new()).await.expect("the page responds");
-        answer.as_f64().expect("a number of milliseconds")
+        self.time_from_start(&format!("const start = performance.now(); {statement}"), expression).await
     }
 
     /// Milliseconds from the start of the navigation until an expression is true.
-    pub async fn since_navigation(&self, expression: &str) -> f64 {
-        let script = format!(
-            "const done = arguments[arguments.length - 1]; \
-             const look = () => {{ if ({expression}) done(performance.now()); else requestAnimationFrame(look); }}; look();"
-        );
-        let answer = self.client.execute_async(&script, Vec::new()).await.expect("the page responds");
-        answer.as_f64().expect("a number of milliseconds")
+    pub async fn time_since_navigation(&self, expression: &str) -> f64 {
+        self.time_from_start("const start = 0", expression).await
     }
 
-    async fn devtools(&self, command: &str, parameters: Value) -> Value {
-        self.driver.devtools(&self.session, command, parameters).await
+    /// `setup` defines the variable `start`.
+    async fn time_from_start(&self, setup: &str, expression: &str) -> f64 {
+        let poll = format!("({expression}) ? done(performance.now() - start) : requestAnimationFrame(poll)");
+        let millis = self.async_script(&format!("{setup}; const poll = () => {poll}; poll();")).await;
+        millis.as_f64().expect("a number of milliseconds")
     }
 }
 

@@ -4,8 +4,10 @@ use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
 use fantoccini::Locator;
+use serde_json::Value;
 
-use super::{Browser, PAGE_TIMEOUT};
+use super::Browser;
+use crate::TIMEOUT;
 use crate::requirements::{MissingRequirement, or_skip};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
@@ -27,16 +29,55 @@ fn axe_core() -> Result<String, MissingRequirement> {
 impl Browser {
     /// Repeats a check until it succeeds, and returns its result.
     pub async fn wait_for<T, R: Debug>(&self, what: &str, mut check: impl AsyncFnMut() -> Result<T, R>) -> T {
-        let end = Instant::now() + PAGE_TIMEOUT;
+        let end = Instant::now() + TIMEOUT;
         loop {
             match check().await {
                 Ok(found) => return found,
                 Err(found) if Instant::now() > end => {
-                    self.fail(&format!("never: {what}; the last look found {found:?}")).await;
+                    self.fail(&format!("timed out waiting until {what}; last value: {found:?}")).await;
                 }
                 Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
+    }
+
+    pub async fn wait_for_value<T: PartialEq<E> + Debug, E: Debug>(
+        &self,
+        what: &str,
+        expected: E,
+        read: impl AsyncFn() -> T,
+    ) {
+        self.wait_for(&format!("{what} is {expected:?}"), async || {
+            let actual = read().await;
+            if actual == expected { Ok(()) } else { Err(actual) }
+        })
+        .await;
+    }
+
+    pub async fn wait_for_script(&self, script: &str, expected: Value) {
+        self.wait_for_value(script, expected, async || self.script(script).await).await;
+    }
+
+    /// Waits until the first match contains `part`, and returns its whole text.
+    pub async fn wait_for_text(&self, selector: &str, part: &str) -> String {
+        self.wait_for_texts(selector, &[part]).await
+    }
+
+    pub async fn wait_for_texts(&self, selector: &str, parts: &[&str]) -> String {
+        let contains_all = |text: &str| parts.iter().all(|part| text.contains(part));
+        self.wait_until_text(selector, &format!("{parts:?}"), contains_all).await
+    }
+
+    pub async fn wait_for_exact_text(&self, selector: &str, expected: &str) {
+        self.wait_for_value(selector, expected, async || self.text(selector).await).await;
+    }
+
+    pub async fn wait_until_text(&self, selector: &str, what: &str, check: impl Fn(&str) -> bool) -> String {
+        self.wait_for(&format!("{selector} shows {what}"), async || {
+            let text = self.text(selector).await;
+            if check(&text) { Ok(text) } else { Err(text) }
+        })
+        .await
     }
 
     /// The attribute of the first match, if there is one.
@@ -45,12 +86,9 @@ impl Browser {
         element.attr(name).await.ok().flatten()
     }
 
-    pub async fn wait_for_attribute(&self, selector: &str, name: &str, wanted: &str) {
-        self.wait_for(&format!("{selector} has {name}={wanted}"), async || {
-            let found = self.attribute(selector, name).await;
-            if found.as_deref() == Some(wanted) { Ok(()) } else { Err(found) }
-        })
-        .await;
+    pub async fn wait_for_attribute(&self, selector: &str, name: &str, expected: &str) {
+        let read = async || self.attribute(selector, name).await;
+        self.wait_for_value(&format!("{name} of {selector}"), Some(expected.to_owned()), read).await;
     }
 
     /// The attribute of every match, in the order of the page.
@@ -58,16 +96,21 @@ impl Browser {
         let script = format!(
             "return [...document.querySelectorAll({selector:?})].map(element => element.getAttribute({name:?}) ?? '')"
         );
-        let found = self.script(&script).await;
-        found.as_array().into_iter().flatten().filter_map(|value| Some(value.as_str()?.to_owned())).collect()
+        self.script_as(&script).await
+    }
+
+    pub async fn wait_for_attributes(&self, selector: &str, name: &str, expected: &[&str]) {
+        let read = async || self.attributes(selector, name).await;
+        self.wait_for_value(&format!("{name} of {selector}"), expected, read).await;
+    }
+
+    pub async fn wait_for_count(&self, selector: &str, expected: usize) {
+        let read = async || self.count(selector).await;
+        self.wait_for_value(&format!("the number of {selector}"), expected, read).await;
     }
 
     pub async fn wait_until_gone(&self, selector: &str) {
-        self.wait_for(&format!("{selector} disappears"), async || match self.count(selector).await {
-            0 => Ok(()),
-            left => Err(left),
-        })
-        .await;
+        self.wait_for_count(selector, 0).await;
     }
 
     pub async fn is_enabled(&self, selector: &str) -> bool {
@@ -79,10 +122,8 @@ impl Browser {
 
     pub async fn wait_until_enabled(&self, selector: &str, wanted: bool) {
         self.find(selector).await;
-        self.wait_for(&format!("{selector} is enabled: {wanted}"), async || {
-            if self.is_enabled(selector).await == wanted { Ok(()) } else { Err(!wanted) }
-        })
-        .await;
+        let read = async || self.is_enabled(selector).await;
+        self.wait_for_value(&format!("`enabled` of {selector}"), wanted, read).await;
     }
 
     /// The problems that axe-core finds, one line for each element. Empty if axe-core is not installed.
@@ -98,11 +139,8 @@ impl Browser {
 
     /// The path and query of the current URL.
     pub async fn location(&self) -> String {
-        self.script("return location.pathname + location.search")
-            .await
-            .as_str()
-            .and_then(|path| path.strip_prefix(crate::reverse_proxy::base_path()))
-            .expect("the page stays below the base path")
-            .to_owned()
+        let location: String = self.script_as("return location.pathname + location.search").await;
+        let relative = location.strip_prefix(crate::reverse_proxy::base_path());
+        relative.expect("the page stays below the base path").to_owned()
     }
 }

@@ -84,7 +84,7 @@ pub async fn time_cold_load(console: &Console, browser: &Browser, count: usize) 
         "document.querySelectorAll('[data-testid=lock-row]').length >= 10 && \
          (document.querySelector('main h1')?.parentElement?.textContent ?? '').replace(/\\D/g, '') === '{number}'"
     );
-    browser.since_navigation(&listed).await
+    browser.time_since_navigation(&listed).await
 }
 
 #[derive(Debug, Clone)]
