@@ -2,9 +2,9 @@
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::console::{CLUSTER, encode_query};
+use harness::console::CLUSTER;
 use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, create_sequential};
-use harness::{Console, Fixture};
+use harness::{Console, Fixture, encode_query};
 use serde_json::json;
 use zookeeper_client::Client;
 use zooscope_protocol::api::{AuditEntry, ExecuteRequest};

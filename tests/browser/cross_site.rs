@@ -2,9 +2,9 @@
 
 use harness::browser::{Browser, BrowserOptions};
 use harness::malicious_site::MaliciousSite;
-use harness::{Console, Fixture, User, zookeeper};
+use harness::{ApiClient, Fixture, zookeeper};
 use serde_json::{Value, json};
-use zooscope_protocol::{Action, SessionId, Target, Zxid};
+use zooscope_protocol::Action;
 
 use crate::FIXTURE;
 use crate::helpers::{short_pause, sign_in, wait_until_live};
@@ -118,6 +118,7 @@ async fn malicious_page_cannot_use_operator_session() {
     let holder = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await.remove(0);
     let hostile = MaliciousSite::start(&ATTACK_PAGE.replace("CONFIRM", "billing")).await;
 
+    let [bob, eve] = console.sign_in_each(["bob", "eve"]).await;
     let port = console.address().rsplit_once(':').unwrap().1.to_owned();
     // A subdomain gets the cookies of its siblings, and another port gets those of the same address.
     for (host, pages) in [
@@ -129,7 +130,8 @@ async fn malicious_page_cannot_use_operator_session() {
         sign_in(&browser, "ann").await;
         for page in pages {
             let what = format!("{page} against {host}");
-            let digest = plan_digest(console, &holder, &observer).await;
+            let release = Action::Release((&eve.wait_for_holder("/app/locks/billing").await).into());
+            let digest = eve.plan(&release).await.unwrap().digest;
             browser.network_events().await;
             browser.open(&hostile.url(page)).await;
             let attack = format!("attack({base:?}, {digest:?}).then(done, error => done(String(error)))");
@@ -143,7 +145,7 @@ async fn malicious_page_cannot_use_operator_session() {
                     "{what}: {name}: {result}"
                 );
             }
-            assert_unharmed(&fixture.console, &browser, &base, &what).await;
+            assert_unharmed(&bob, &browser, &base, &what).await;
             let holders = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await;
             assert_eq!(holders, std::slice::from_ref(&holder), "{what}");
             assert!(count_posts(&browser, &base).await > 8, "{what}: the requests were sent");
@@ -156,26 +158,13 @@ async fn malicious_page_cannot_use_operator_session() {
         let from_here = format!("referer\": \"http://{host}:{port}");
         assert!(!received.to_lowercase().contains(&from_here), "{received}");
     }
-    let audit = User::sign_in(console, "bob").await.get("/audit?limit=1000").await.text;
+    let audit = bob.get("/audit?limit=1000").await.text;
     assert!(!audit.contains("forged"), "{audit}");
     browser.close().await;
 }
 
-async fn plan_digest(console: &Console, holder: &str, observer: &zookeeper_client::Client) -> String {
-    let path = format!("/app/locks/billing/{holder}");
-    let stat = observer.check_stat(&path).await.unwrap().unwrap();
-    let target = Target {
-        path: path.parse().unwrap(),
-        czxid: Zxid(stat.czxid),
-        version: stat.version,
-        session: Some(SessionId(stat.ephemeral_owner)),
-    };
-    let eve = User::sign_in(console, "eve").await;
-    eve.plan(&Action::Release(target)).await.expect("a plan").plan.digest
-}
-
-async fn assert_unharmed(console: &Console, browser: &Browser, base: &str, what: &str) {
-    let known = User::sign_in(console, "bob").await.get_json::<Value>("/session").await;
+async fn assert_unharmed(bob: &ApiClient, browser: &Browser, base: &str, what: &str) {
+    let known = bob.get_json::<Value>("/session").await;
     assert_eq!(known["frozen"], Value::Null, "{what}");
     // Don't wait for the stream: the browser delays it after the refused attempts.
     browser.open(&format!("{base}/c/test/locks")).await;

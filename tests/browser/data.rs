@@ -78,7 +78,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
     let download = console.get(link.trim_start_matches("/api/v1")).await;
     assert!(download.text == long, "{}", download.text.len());
 
-    assert!(!console.log().contains("panicked"), "{}", console.log());
+    console.assert_no_panic();
     open("chinese").await;
     browser.click_selector("[data-testid=charset] option[value=GB18030]").await;
     browser.wait_for_exact_text(DATA, "中文").await;

@@ -4,7 +4,7 @@ use harness::browser::Browser;
 use harness::{TIMEOUT, eventually, zookeeper};
 use zookeeper_client::Client;
 use zooscope_protocol::action::SetData;
-use zooscope_protocol::{Action, Bytes, Target, Zxid};
+use zooscope_protocol::{Action, Bytes};
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
@@ -42,9 +42,7 @@ async fn changes_of_two_users_are_merged() {
     check_appearance(&browser, "editor").await;
 
     // Another user saves first.
-    let stat = client.check_stat(PATH).await.unwrap().unwrap();
-    let path = PATH.parse().unwrap();
-    let target = Target { path, czxid: Zxid(stat.czxid), version: stat.version, session: None };
+    let target = fixture.console.wait_for_target(PATH).await;
     let data = Bytes(json(500, 5, 3000).into_bytes());
     fixture.console.execute_action(&Action::SetData(SetData { target, data })).await;
     let wanted = "saved version 1 while you were editing version 0";

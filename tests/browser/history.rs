@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::console::{CLUSTER, encode_query};
+use harness::console::CLUSTER;
 use harness::zookeeper::options;
-use harness::{Fixture, ObjectState, Peer, TIMEOUT, eventually};
+use harness::{Fixture, ObjectState, Peer, TIMEOUT, encode_query, eventually};
 use serde_json::json;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{ContentionMap, HistoryStep, IncidentPage};
@@ -55,10 +55,7 @@ async fn past_is_viewed_by_keyboard() {
     check_appearance(&browser, "rewind").await;
 
     let step = format!("/clusters/{CLUSTER}/history/step?to=next&at={moment}");
-    eventually("the release is recorded", TIMEOUT, async || {
-        fixture.console.get_json::<HistoryStep>(&step).await.at.ok_or(())
-    })
-    .await;
+    fixture.console.wait_for_json(&step, |next: &HistoryStep| next.at.is_some()).await;
     for (key, holder) in [("]", "bob"), ("[", "ann")] {
         browser.type_keys(key).await;
         browser.wait_for_exact_text(&format!("{row} .c-holder"), holder).await;

@@ -1,8 +1,7 @@
 //! The actions on one item of a queue.
 
 use harness::browser::Browser;
-use harness::console::encode_query;
-use harness::{Peer, zookeeper};
+use harness::{Peer, encode_query, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;

@@ -3,7 +3,7 @@
 use fantoccini::key::Key;
 use harness::browser::{Browser, SCREEN_WIDTHS};
 use harness::user::PASSWORD;
-use harness::{User, zookeeper};
+use harness::zookeeper;
 use serde_json::json;
 
 use crate::appearance::check_appearance;
@@ -188,7 +188,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     short_pause().await;
     browser.clear_console_errors().await;
     open_screen(&browser, &fixture.console, "locks").await;
-    let audit = User::sign_in(&fixture.console, "bob").await.get("/audit").await.text;
+    let audit = fixture.console.sign_in("bob").await.get("/audit").await.text;
     assert!(audit.contains("INC-7"), "{audit}");
     browser.close().await;
 }

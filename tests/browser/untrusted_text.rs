@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use harness::browser::Browser;
-use harness::console::encode_query;
 use harness::untrusted_strings::untrusted_strings;
 use harness::zookeeper::{EPHEMERAL, PERSISTENT};
-use harness::{Console, Fixture, User};
+use harness::{Console, Fixture, encode_query};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::ZnodePath;
@@ -166,7 +165,7 @@ async fn expand(browser: &Browser, path: &str) {
 
 /// Uses the test strings as reasons, which the audit log and the freeze banner show.
 async fn write_untrusted_reasons(console: &Console) {
-    let bob = User::sign_in(console, "bob").await;
+    let bob = console.sign_in("bob").await;
     let fits = |text: &&String| (3..=500).contains(&text.trim().chars().count());
     let texts = untrusted_strings();
     let reasons: Vec<&String> = texts.iter().filter(fits).collect();
@@ -179,7 +178,7 @@ async fn write_untrusted_reasons(console: &Console) {
 }
 
 async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
-    let bob = User::sign_in(&fixture.console, "bob").await;
+    let bob = fixture.console.sign_in("bob").await;
     assert_eq!(bob.post("/freeze", &json!({"on": false, "reason": "go on"})).await.status, 200);
     for name in names.iter().step_by(7) {
         let path = encode_query(&format!("/hostile/locks/{name}"));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness::browser::Browser;
-use harness::{Fixture, zookeeper};
+use harness::{Fixture, encode_query, zookeeper};
 use serde_json::json;
 
 use crate::helpers::wait_until_live;
@@ -39,7 +39,7 @@ async fn url_restores_its_screen() {
     kazoo.put("queue", "work").await;
     let item = zookeeper::wait_for_children(&observer, "/addresses/queue", 1).await.remove(0);
     fixture.console.wait_for_items("/addresses/queue", 1).await;
-    let path = harness::console::encode_query("/addresses/ü&=?#");
+    let path = encode_query("/addresses/ü&=?#");
 
     for (screen, expected) in [
         ("overview", "Overview"),

@@ -1,6 +1,5 @@
 //! A running console process.
 
-mod client;
 mod process;
 
 use std::path::{Path, PathBuf};
@@ -9,25 +8,23 @@ use std::time::Duration;
 
 use zooscope_demo::child::Child;
 
-use crate::TIMEOUT;
 use crate::reverse_proxy::{base_path, start_plain_nginx};
 use crate::service::Service;
+use crate::{ApiClient, HTTP, TIMEOUT, eventually};
 
-pub use client::{Reply, confirmation, encode_query};
 pub use process::{binary, run_command, run_command_with_env, run_with_config};
 
 pub const CLUSTER: &str = "test";
 
-/// Killed on drop; its data is removed.
+/// Killed on drop; its data is removed. Dereferences to an [`ApiClient`] without credentials.
 #[derive(Debug)]
 pub struct Console {
     child: Child,
     address: String,
-    http: reqwest::Client,
+    client: ApiClient,
     arguments: Vec<String>,
     directory: tempfile::TempDir,
-    /// With the URL of the console behind it.
-    proxy: Option<(Service, String)>,
+    _nginx: Option<Service>,
 }
 
 impl Console {
@@ -44,31 +41,27 @@ impl Console {
     }
 
     pub async fn start_with(ensembles: &[&str], flags: &[&str]) -> Self {
-        Self::start_with_client(serve_arguments(ensembles, flags), "", reqwest::Client::builder()).await
+        Self::start_with_client(serve_arguments(ensembles, flags), "", HTTP.clone()).await
     }
 
     /// `config` is added to the configuration.
     pub async fn start_with_config(connect: &str, config: &str) -> Self {
         let arguments = serve_arguments(&[&format!("{CLUSTER}={connect}")], &[]);
-        Self::start_with_client(arguments, config, reqwest::Client::builder()).await
+        Self::start_with_client(arguments, config, HTTP.clone()).await
     }
 
     /// `config` is the whole configuration, including the clusters.
     pub async fn start_configured(config: &str) -> Self {
-        Self::start_with_client(serve_arguments(&[], &[]), config, reqwest::Client::builder()).await
+        Self::start_with_client(serve_arguments(&[], &[]), config, HTTP.clone()).await
     }
 
     /// Starts `zooscope demo`, whose cluster is named `demo`.
     pub async fn start_demo() -> Self {
-        Self::start_with_client(vec!["demo".to_owned()], "", reqwest::Client::builder()).await
+        Self::start_with_client(vec!["demo".to_owned()], "", HTTP.clone()).await
     }
 
     /// For example with a client that trusts the console's certificate.
-    pub async fn start_with_client(
-        arguments: Vec<String>,
-        config: &str,
-        http: reqwest::ClientBuilder,
-    ) -> Self {
+    pub async fn start_with_client(arguments: Vec<String>, config: &str, http: reqwest::Client) -> Self {
         Self::launch(arguments, config, http, |_| crate::command(process::binary())).await
     }
 
@@ -76,31 +69,29 @@ impl Console {
     /// privileges of the tests.
     pub async fn start_sandboxed(connect: &str) -> Self {
         let arguments = serve_arguments(&[&format!("{CLUSTER}={connect}")], &[]);
-        Self::launch(arguments, "", reqwest::Client::builder(), process::sandbox_command).await
+        Self::launch(arguments, "", HTTP.clone(), process::sandbox_command).await
     }
 
     /// `command` gets the console's directory.
     async fn launch(
         arguments: Vec<String>,
         config: &str,
-        http: reqwest::ClientBuilder,
+        http: reqwest::Client,
         command: impl FnOnce(&Path) -> Command,
     ) -> Self {
-        crate::install_tls_provider();
         let directory = tempfile::Builder::new().prefix("zooscope-console-").tempdir().expect("a directory");
         if !config.is_empty() {
             crate::write_private_file(directory.path(), "zooscope.toml", config);
         }
         let command = command(directory.path());
-        let (child, address) = process::spawn(command, &arguments, "127.0.0.1:0", directory.path()).await;
-        // Connections belong to the runtime that opened them, and tests that share a console have several.
-        let http = http.timeout(Duration::from_secs(30)).pool_max_idle_per_host(0);
-        let http = http.redirect(reqwest::redirect::Policy::none()).build().expect("a client");
-        let mut console = Self { child, address, http, arguments, directory, proxy: None };
+        let (child, mut url) = process::spawn(command, &arguments, "127.0.0.1:0", directory.path()).await;
+        let address = url.split('/').nth(2).expect("a URL").to_owned();
+        let mut nginx = None;
         if !base_path().is_empty() {
-            console.proxy = Some(start_plain_nginx(console.address()).await);
+            let (service, public_url) = start_plain_nginx(&address).await;
+            (nginx, url) = (Some(service), public_url);
         }
-        console
+        Self { child, address, client: ApiClient::new(http, url), arguments, directory, _nginx: nginx }
     }
 
     /// Simulates a crash. Address and data stay for [`Console::restart`].
@@ -126,7 +117,7 @@ impl Console {
         }
         let mut command = crate::command(process::binary());
         command.envs(variables.iter().copied());
-        (self.child, self.address) =
+        (self.child, _) =
             process::spawn(command, &self.arguments, self.address(), self.directory.path()).await;
     }
 
@@ -148,7 +139,7 @@ impl Console {
     pub async fn wait_for_failpoint(&self) {
         let file = self.directory.path().join("reached");
         let reached = async || if file.exists() { Ok(()) } else { Err(self.log()) };
-        crate::eventually("the console stops at the failpoint", Duration::from_secs(120), reached).await;
+        eventually("the console stops at the failpoint", Duration::from_secs(120), reached).await;
     }
 
     /// Lets the console continue.
@@ -159,15 +150,25 @@ impl Console {
 
     /// `HOST:PORT`.
     pub fn address(&self) -> &str {
-        self.address.split('/').nth(2).expect("a URL")
-    }
-
-    pub fn url(&self, path: &str) -> String {
-        format!("{}{path}", self.proxy.as_ref().map_or(&self.address, |(_, url)| url))
+        &self.address
     }
 
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.directory.path().join("console.log")).unwrap_or_default()
+    }
+
+    /// Waits until the log contains a text at least `count` times.
+    pub async fn wait_for_log(&self, text: &str, count: usize) {
+        eventually(&format!("the log contains {text:?}"), TIMEOUT, async || {
+            let log = self.log();
+            if log.matches(text).count() >= count { Ok(()) } else { Err(log) }
+        })
+        .await;
+    }
+
+    #[track_caller]
+    pub fn assert_no_panic(&self) {
+        assert!(!self.log().contains("panicked"), "{}", self.log());
     }
 
     pub fn data_dir(&self) -> PathBuf {
@@ -186,22 +187,18 @@ impl Console {
         std::fs::read_to_string(self.directory.path().join("zooscope.toml")).unwrap_or_default()
     }
 
-    /// Sends `SIGHUP`.
-    pub fn reload_config(&self) {
+    /// Replaces the configuration file, and sends `SIGHUP`.
+    pub fn reload_config(&self, toml: &str) {
+        self.write_config(toml);
         let status = Command::new("kill").args(["-HUP", &self.pid().to_string()]).status();
         assert!(status.expect("`kill` is installed").success(), "the signal is sent");
     }
 
-    /// Appends to the configuration, reloads it, and waits until it is in force.
+    /// Appends to the configuration, and waits until the console has reloaded it.
     pub async fn add_rules(&self, toml: &str) {
-        let reloads = || self.log().matches("configuration reload").count();
-        let before = reloads();
-        self.write_config(&format!("{}{toml}", self.read_config()));
-        self.reload_config();
-        crate::eventually("the new rules are in force", Duration::from_secs(5), async || {
-            if reloads() > before { Ok(()) } else { Err(self.log()) }
-        })
-        .await;
+        let reloads = self.log().matches("configuration reload").count();
+        self.reload_config(&format!("{}{toml}", self.read_config()));
+        self.wait_for_log("configuration reload", reloads + 1).await;
     }
 
     /// Limits the size of the console's files, to simulate a full disk.
@@ -241,6 +238,14 @@ impl Console {
         let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
         let ticks = fields.next()?.parse::<f64>().ok()? + fields.next()?.parse::<f64>().ok()?;
         Some(Duration::from_secs_f64(ticks / TICKS_PER_SECOND))
+    }
+}
+
+impl std::ops::Deref for Console {
+    type Target = ApiClient;
+
+    fn deref(&self) -> &ApiClient {
+        &self.client
     }
 }
 

@@ -1,14 +1,13 @@
 //! A ZooKeeper with a console.
 
-use serde_json::Value;
 use tokio::sync::OnceCell;
 use zookeeper_client::Client;
 use zooscope_protocol::Role;
 
 use crate::console::CLUSTER;
-use crate::user::{User, users_config};
+use crate::user::users_config;
 use crate::zookeeper::{self, Options, PrivateZooKeeper, options};
-use crate::{Console, Peer, TIMEOUT, eventually};
+use crate::{Console, Peer, TIMEOUT};
 
 #[derive(Debug)]
 pub struct Fixture {
@@ -50,12 +49,7 @@ impl Fixture {
             "{top}{users}{tables}[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\n{cluster}"
         );
         let console = Console::start_configured(&config).await;
-        let bob = User::sign_in(&console, "bob").await;
-        eventually("the mirror is live", TIMEOUT, async || {
-            let clusters: Value = bob.get_json("/clusters").await;
-            if clusters[0]["status"] == "live" { Ok(()) } else { Err(clusters) }
-        })
-        .await;
+        console.sign_in("bob").await.wait_until_live(TIMEOUT).await;
         Some(Self { console, zookeeper })
     }
 

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 pub mod alert_receiver;
+pub mod api;
 pub mod browser;
 pub mod console;
 pub mod fixture;
@@ -27,10 +28,10 @@ pub mod user;
 pub mod wait;
 pub mod zookeeper;
 
-pub use console::{Console, confirmation};
+pub use api::{ApiClient, Reply, confirmation, encode_query};
+pub use console::Console;
 pub use fixture::{Fixture, SharedFixture};
 pub use peers::{ObjectState, Peer};
-pub use user::User;
 pub use wait::{TIMEOUT, eventually};
 
 /// Shared, because each new client loads the certificates of the system.

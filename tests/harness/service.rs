@@ -28,7 +28,6 @@ impl Service {
             "zooscope" => crate::console::binary(),
             program => require_program(program)?,
         });
-        crate::install_tls_provider();
         let folder = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
             crate::write_private_file(folder.path(), name, text);

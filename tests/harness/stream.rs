@@ -6,14 +6,14 @@ use futures::{SinkExt as _, StreamExt as _};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::http::HeaderValue;
-use tokio_tungstenite::tungstenite::{self, Message};
+use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 use zooscope_protocol::codec::{self, Codec};
 use zooscope_protocol::replica::Received;
 use zooscope_protocol::{ClientFrame, Content, Replica, ServerFrame, SubscriptionId, Timestamp, View};
 
-use crate::Console;
 use crate::console::CLUSTER;
+use crate::{ApiClient, TIMEOUT};
 
 #[derive(Debug)]
 pub struct StreamClient {
@@ -30,19 +30,30 @@ pub struct Counts {
     pub bytes: usize,
 }
 
+impl ApiClient {
+    pub async fn stream(&self, codec: Codec) -> StreamClient {
+        self.try_stream(codec, Some(&self.url(""))).await.expect("the stream opens")
+    }
+
+    pub async fn try_stream(&self, codec: Codec, origin: Option<&str>) -> Result<StreamClient, Box<Error>> {
+        let url = self.url(&format!("/api/v1/clusters/{CLUSTER}/stream")).replacen("http", "ws", 1);
+        let mut request = url.into_client_request()?;
+        let value = |text: &str| HeaderValue::from_str(text).expect("a header value");
+        request.headers_mut().insert("sec-websocket-protocol", value(codec.subprotocol()));
+        request.headers_mut().extend(self.credentials.clone());
+        if let Some(origin) = origin {
+            request.headers_mut().insert("origin", value(origin));
+        }
+        let (socket, response) = connect_async(request).await?;
+        assert_eq!(response.headers()["sec-websocket-protocol"], codec.subprotocol());
+        Ok(StreamClient { socket, codec, replica: Replica::default(), counts: Counts::default() })
+    }
+}
+
 impl StreamClient {
-    pub async fn open(console: &Console) -> Self {
-        Self::open_with_codec(console, Codec::Postcard).await
-    }
-
-    pub async fn open_with_codec(console: &Console, codec: Codec) -> Self {
-        let origin = console.url("");
-        let opened = try_open(console, codec.subprotocol(), Some(&origin)).await;
-        Self::from_socket(opened.unwrap_or_else(|error| panic!("the stream opens: {error}")), codec)
-    }
-
-    pub fn from_socket(socket: WebSocketStream<MaybeTlsStream<TcpStream>>, codec: Codec) -> Self {
-        Self { socket, codec, replica: Replica::default(), counts: Counts::default() }
+    /// Uses the same codec as the site.
+    pub async fn open(client: &ApiClient) -> Self {
+        client.stream(Codec::Postcard).await
     }
 
     /// Reads until the console closes the stream. Returns the reason and the close code.
@@ -70,6 +81,13 @@ impl StreamClient {
 
     pub async fn subscribe(&mut self, view: View) -> SubscriptionId {
         self.subscribe_at(view, None).await
+    }
+
+    /// Subscribes, and waits for the first snapshot.
+    pub async fn load(&mut self, view: View) -> SubscriptionId {
+        let id = self.subscribe(view).await;
+        self.wait_for(id, "the snapshot arrives", |_| true).await;
+        id
     }
 
     pub async fn subscribe_at(&mut self, view: View, at: Option<Timestamp>) -> SubscriptionId {
@@ -142,7 +160,6 @@ impl StreamClient {
     pub async fn wait_for(
         &mut self,
         id: SubscriptionId,
-        limit: Duration,
         what: &str,
         wanted: impl Fn(&Content) -> bool,
     ) -> Duration {
@@ -151,41 +168,10 @@ impl StreamClient {
             if self.content(id).is_some_and(&wanted) {
                 return start.elapsed();
             }
-            let left = limit.saturating_sub(start.elapsed());
+            let left = TIMEOUT.saturating_sub(start.elapsed());
             if tokio::time::timeout(left, self.next()).await.is_err() {
-                panic!("not within {limit:?}: {what}; the view shows {:?}", self.content(id));
+                panic!("timed out: {what}; the view shows {:?}", self.content(id));
             }
         }
     }
-}
-
-pub async fn try_open(
-    console: &Console,
-    subprotocol: &str,
-    origin: Option<&str>,
-) -> Result<WebSocketStream<MaybeTlsStream<TcpStream>>, Box<tungstenite::Error>> {
-    try_open_with_headers(console, subprotocol, origin, &[]).await
-}
-
-pub async fn try_open_with_headers(
-    console: &Console,
-    subprotocol: &str,
-    origin: Option<&str>,
-    headers: &[(String, String)],
-) -> Result<WebSocketStream<MaybeTlsStream<TcpStream>>, Box<tungstenite::Error>> {
-    let address = format!("ws://{}/api/v1/clusters/{CLUSTER}/stream", console.address());
-    let mut request = address.into_client_request()?;
-    let value = |text: &str| HeaderValue::from_str(text).expect("a header value");
-    request.headers_mut().insert("sec-websocket-protocol", value(subprotocol));
-    if let Some(origin) = origin {
-        request.headers_mut().insert("origin", value(origin));
-    }
-    for (name, text) in headers {
-        let name: tungstenite::http::HeaderName = name.parse().expect("a header name");
-        request.headers_mut().insert(name, value(text));
-    }
-    let (socket, response) = connect_async(request).await?;
-    let chosen = response.headers().get("sec-websocket-protocol").and_then(|value| value.to_str().ok());
-    assert_eq!(chosen, Some(subprotocol), "the console uses the requested subprotocol");
-    Ok(socket)
 }

@@ -90,6 +90,7 @@ impl CertificateAuthority {
         }
         let key = KeyPair::generate().expect("a key");
         let signed = params.signed_by(&key, &self.issuer).expect("a certificate");
+        crate::install_tls_provider();
         ServerConfig::builder()
             .with_no_client_auth()
             .with_single_cert(

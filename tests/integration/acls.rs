@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
-use harness::console::{CLUSTER, confirmation};
+use harness::console::CLUSTER;
 use harness::zookeeper::{self, PERSISTENT, SESSION_TIMEOUT};
-use harness::{Console, Fixture, TIMEOUT, eventually};
+use harness::{Console, Fixture, TIMEOUT, confirmation, eventually};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Client, Error, Permission};
 use zooscope_protocol::action::{Restore, SetAcl};
 use zooscope_protocol::bulk::{
     BulkAction, BulkProgress, BulkRequest, BulkState, SelectedJob, SelectedTree, Selection,
 };
-use zooscope_protocol::{AclEntry, Action, Plan, RefusalCode};
+use zooscope_protocol::{AclEntry, Action, RefusalCode};
 
 use crate::queue_fixture::refusal_code;
-use crate::znode_actions::node_target;
 
 const PASSWORD: &str = "canary-sesame";
 /// Base64 of the SHA-1 hash of `ana:canary-sesame`.
@@ -27,13 +26,9 @@ fn entry(scheme: &str, id: &str, permissions: u32) -> AclEntry {
 
 /// Replaces the ACL that the znode has now.
 async fn set_acl(console: &Console, path: &str, acl: &[AclEntry]) -> Action {
-    let node = console.wait_for_znode(path).await;
-    let (target, acl_version) = (node_target(&node), node.stat.aversion);
+    let target = console.wait_for_target(path).await;
+    let acl_version = console.wait_for_znode(path).await.stat.aversion;
     Action::SetAcl(SetAcl { target, acl_version, acl: acl.to_vec() })
-}
-
-async fn wait_for_plan(console: &Console, action: &Action) -> Plan {
-    eventually("the mirror has the znode", TIMEOUT, async || console.plan(action).await).await
 }
 
 #[tokio::test]
@@ -44,7 +39,7 @@ async fn password_gives_access_until_acl_is_restored() {
     // The console has no user, so it needs READ and ADMIN for everyone.
     let acl = [entry("world", "anyone", 17), entry("password", &format!("ana:{PASSWORD}"), 31)];
     let action = set_acl(console, "/app/config", &acl).await;
-    let plan = wait_for_plan(console, &action).await;
+    let plan = console.wait_for_plan(&action).await;
     assert!(!serde_json::to_string(&plan).unwrap().contains(PASSWORD));
     let executed = console.execute_plan(&plan, "password").await.unwrap();
     assert_eq!(executed.refusal, None);
@@ -88,7 +83,8 @@ async fn check_secrets(console: &Console, audit_id: &str) {
 async fn set_acls(console: &Console, path: &str, acl: &[AclEntry]) -> BulkRequest {
     let node = console.wait_for_znode(path).await;
     let action = BulkAction::SetAcl { acl_version: node.stat.aversion, acl: acl.to_vec() };
-    BulkRequest { action, select: Selection::Tree(SelectedTree { tree: node_target(&node) }) }
+    let tree = console.wait_for_target(path).await;
+    BulkRequest { action, select: Selection::Tree(SelectedTree { tree }) }
 }
 
 /// Starts a bulk job and waits for its end.
@@ -176,13 +172,11 @@ async fn interrupted_change_gets_an_outcome() {
         zookeeper::put(&client, &path, b"").await;
         let console = &mut fixture.console;
         let action = set_acl(console, &path, &acl).await;
-        let plan = wait_for_plan(console, &action).await;
+        let plan = console.wait_for_plan(&action).await;
         console.arm_failpoint(point, 1);
-        let address = format!("/clusters/{CLUSTER}/plans/{}/execute", plan.digest);
-        let request = console.request("POST", &address).headers(console.site_headers());
-        let request = request.json(&confirmation(&plan.confirm.expected, point));
-        // A killed console never replies.
-        tokio::spawn(async move { drop(request.send().await) });
+        tokio::spawn(
+            console.execution_request(&plan.digest, &confirmation(&plan.confirm.expected, point)).send(),
+        );
         console.wait_for_failpoint().await;
         console.crash().await;
         console.wait_until_live(TIMEOUT).await;

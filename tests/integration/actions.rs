@@ -6,20 +6,14 @@ use harness::proxy::Proxy;
 use harness::{Console, Fixture, ObjectState, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
-use zooscope_protocol::api::{AuditPhase, ExecuteRequest, LockBody};
-use zooscope_protocol::{Outcome, RefusalCode, ZnodePath, Zxid};
+use zooscope_protocol::api::{AuditPhase, ExecuteRequest};
+use zooscope_protocol::{Lock, Outcome, RefusalCode, ZnodePath, Zxid};
 
 use crate::lock_fixture::{matching_lock, release_action};
 use crate::queue_fixture::requeue_action;
 
-async fn wait_for_lock(console: &Console, path: &str, blocked: u32) -> LockBody {
-    eventually(&format!("{path} is held and {blocked} wait"), TIMEOUT, async || {
-        match console.lock(path).await {
-            Some(lock) if lock.lock.held_by > 0 && lock.lock.blocked == blocked => Ok(lock),
-            other => Err(other),
-        }
-    })
-    .await
+async fn wait_for_waiters(console: &Console, path: &str, count: u32) -> Lock {
+    console.wait_for_lock(path, |lock| lock.held_by > 0 && lock.blocked == count).await
 }
 
 #[tokio::test]
@@ -32,7 +26,7 @@ async fn stale_or_unconfirmed_plan_is_refused() {
     }
     kazoo.hold("a").await;
     kazoo.start_acquiring("b").await;
-    let lock = wait_for_lock(console, "/r/lock", 1).await.lock;
+    let lock = wait_for_waiters(console, "/r/lock", 1).await;
     let (holder, waiter) = (&lock.holders[0], &lock.waiters[0]);
 
     let mut other = holder.clone();
@@ -78,13 +72,13 @@ async fn repeated_execution_returns_first_outcome() {
         kazoo.create_client(name, "Lock", "/once/lock", json!({})).await;
         kazoo.start_acquiring(name).await;
     }
-    let lock = wait_for_lock(console, "/once/lock", 2).await.lock;
+    let lock = wait_for_waiters(console, "/once/lock", 2).await;
     let plan = console.plan(&release_action(&lock.holders[0])).await.unwrap();
     let request = confirmation(&plan.confirm.expected, "once");
     let first = console.execute(&plan.digest, &request).await.unwrap();
     let again = console.execute(&plan.digest, &request).await.unwrap();
     assert_eq!(first, again);
-    wait_for_lock(console, "/once/lock", 1).await;
+    wait_for_waiters(console, "/once/lock", 1).await;
 
     let audit = console.audit().await.items;
     let [outcome, intent] = audit.as_slice() else { panic!("{audit:#?}") };
@@ -229,7 +223,7 @@ async fn read_only_or_stale_console_refuses_actions() {
     let Some(kazoo) = fixture.kazoo().await else { return };
     kazoo.create_client("a", "Lock", "/ro/lock", json!({})).await;
     kazoo.hold("a").await;
-    let lock = wait_for_lock(&fixture.console, "/ro/lock", 0).await.lock;
+    let lock = wait_for_waiters(&fixture.console, "/ro/lock", 0).await;
     let action = release_action(&lock.holders[0]);
     let read_only =
         Console::start_with(&[&format!("test={}", fixture.zookeeper.connect())], &["--read-only"]).await;

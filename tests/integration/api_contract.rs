@@ -102,11 +102,7 @@ async fn bodies_match_api_contract() {
     let events = get("/clusters/test/events").await;
     assert_has(&events, "events dropped newest");
     assert_has(&events["events"][0], "seq at kind path zxid previous_zxid note");
-    let timeline = eventually("the lock is recorded", TIMEOUT, async || {
-        let reply = console.get("/clusters/test/history/lock?path=/app/lock").await;
-        if reply.status == 200 { Ok(reply.json::<Value>()) } else { Err(reply.text) }
-    })
-    .await;
+    let timeline: Value = console.wait_for_json("/clusters/test/history/lock?path=/app/lock", |_| true).await;
     assert_has(&timeline, "path from to contenders left_out gaps durations");
     assert_has(
         &timeline["contenders"][0],

@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
-use harness::console::{CLUSTER, encode_query, run_command};
+use harness::console::run_command;
 use harness::proxy::Proxy;
 use harness::transaction_log::write_counts;
 use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, PrivateZooKeeper, create_sequential, options};
-use harness::{Console, Fixture, TIMEOUT, confirmation, eventually};
+use harness::{Console, Fixture, TIMEOUT, confirmation, encode_query, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage, AuditPhase, ExecuteRequest};
-use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target, ZnodePath};
+use zooscope_protocol::{Action, Outcome, Plan, RefusalCode};
 
 use crate::queue_fixture::{create_items, dead_letter_action};
 
@@ -63,15 +63,9 @@ impl AuditFixture {
         create_sequential(&self.client, &PERSISTENT_SEQUENTIAL, prefix, data).await
     }
 
-    async fn target(&self, path: &str) -> Target {
-        let stat = self.console.wait_for_znode(path).await.stat;
-        let path = ZnodePath::parse(path).unwrap();
-        Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }
-    }
-
     async fn requeue_plan(&self, item: &str) -> Plan {
-        let action = Action::Requeue(self.target(item).await.into());
-        eventually("the item can be requeued", TIMEOUT, async || self.console.plan(&action).await).await
+        let action = Action::Requeue(self.console.wait_for_target(item).await.into());
+        self.console.wait_for_plan(&action).await
     }
 
     async fn exists(&self, path: &str) -> bool {
@@ -95,11 +89,9 @@ async fn action_is_logged_before_and_after() {
 
     let mut ids = Vec::new();
     for (key, holder) in [("open", &held), ("secret", &secret)] {
-        let target = fixture.target(holder).await;
+        let target = fixture.console.wait_for_target(holder).await;
         let action = Action::Release(target.clone());
-        let plan =
-            eventually("the lock can be released", TIMEOUT, async || fixture.console.plan(&action).await)
-                .await;
+        let plan = fixture.console.wait_for_plan(&action).await;
         let request = confirmation(&plan.confirm.expected, key);
         let request = ExecuteRequest { ticket: Some("OPS-7".to_owned()), ..request };
         let executed = fixture.console.execute(&plan.digest, &request).await.unwrap();
@@ -146,9 +138,8 @@ async fn open_intents_are_resolved_after_crash() {
     for round in 0..6_u64 {
         let item = fixture.create_sequential("/app/jobs/job-", format!("item {round}").as_bytes()).await;
         let plan = fixture.requeue_plan(&item).await;
-        let url = format!("/clusters/{CLUSTER}/plans/{}/execute", plan.digest);
-        let request = fixture.console.request("POST", &url).headers(fixture.console.site_headers());
-        let request = request.json(&confirmation(&plan.confirm.expected, &format!("killed-{round}")));
+        let body = confirmation(&plan.confirm.expected, &format!("killed-{round}"));
+        let request = fixture.console.execution_request(&plan.digest, &body);
         // Cut the connection either before the transaction is sent, or after it was committed and before its reply.
         let committed = round % 2 == 1;
         proxy.delay(Duration::from_millis(if committed { 100 } else { 15 }));
@@ -383,5 +374,5 @@ async fn unwritable_audit_log_prevents_actions() {
     .await;
     let (code, output) = verify_log(&fixture.console.data_dir()).await;
     assert_eq!(code, Some(0), "{output}");
-    assert!(!fixture.console.log().contains("panicked"), "{}", fixture.console.log());
+    fixture.console.assert_no_panic();
 }

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use harness::stream::try_open_with_headers;
 use harness::user::{PASSWORD, session_cookie, token_config, users_config};
-use harness::{Console, Fixture, TIMEOUT, User};
+use harness::{Console, Fixture};
 use serde_json::json;
 use zooscope_protocol::api::{LoginMethod, SignInSession, UserBody};
 use zooscope_protocol::codec::Codec;
@@ -24,13 +23,13 @@ async fn sign_out_ends_session_and_stream() {
     assert_eq!(console.get("/session").await.problem().code, RefusalCode::NotSignedIn);
 
     // Wrong passwords and unknown names get the same reply.
-    let wrong = User::try_sign_in(console, "ann", "wrong").await.unwrap_err();
-    let nobody = User::try_sign_in(console, "nobody", "wrong").await.unwrap_err();
+    let wrong = console.try_sign_in("ann", "wrong").await.unwrap_err();
+    let nobody = console.try_sign_in("nobody", "wrong").await.unwrap_err();
     assert_eq!((wrong.status, wrong.problem().code), (401, RefusalCode::BadLogin));
     assert_eq!((wrong.text, wrong.status), (nobody.text, nobody.status));
-    assert!(session_cookie(&User::try_sign_in(console, "ann", "").await.unwrap_err()).is_none());
+    assert!(session_cookie(&console.try_sign_in("ann", "").await.unwrap_err()).is_none());
 
-    let (ann, reply) = User::try_sign_in(console, "ann", PASSWORD).await.unwrap();
+    let (ann, reply) = console.try_sign_in("ann", PASSWORD).await.unwrap();
     let cookie = reply.headers["set-cookie"].to_str().unwrap();
     for part in ["HttpOnly", "SameSite=Strict", "Path=/"] {
         assert!(cookie.contains(part), "{cookie}");
@@ -44,20 +43,18 @@ async fn sign_out_ends_session_and_stream() {
     // Signing in replaces the old session.
     let again = ann.post("/login", &json!({"user": "ann", "password": PASSWORD})).await;
     let new_cookie = session_cookie(&again).unwrap().to_owned();
-    assert_ne!(Some(new_cookie.as_str()), ann.cookie());
+    assert_ne!(new_cookie, ann.cookie());
     assert_eq!(ann.get("/session").await.status, 401);
-    let ann = User::with_headers(console, &[("cookie", &new_cookie)]);
+    let ann = console.with_cookie(&new_cookie);
 
     let mut stream = ann.stream(Codec::Json).await;
-    let id = stream.subscribe(View::Overview).await;
-    stream.wait_for(id, TIMEOUT, "the stream is active", |_| true).await;
+    stream.load(View::Overview).await;
     assert_eq!(ann.post("/logout", &json!({})).await.status, 204);
     let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
     assert!(reason.unwrap_or_default().contains("sign in again"));
     let code = ann.get("/session").await.problem().code;
     assert_eq!(code, RefusalCode::NotSignedIn, "the old session id is invalid");
-    let origin = console.url("");
-    assert!(try_open_with_headers(console, "zooscope.v1.json", Some(&origin), ann.headers()).await.is_err());
+    assert!(ann.try_stream(Codec::Json, Some(&console.url(""))).await.is_err());
     assert!(
         !console.log().contains(PASSWORD) && !console.log().contains(&new_cookie[10..]),
         "no secret is logged"
@@ -67,16 +64,15 @@ async fn sign_out_ends_session_and_stream() {
 #[tokio::test]
 async fn step_up_replaces_session() {
     let Some(fixture) = start_with_users("").await else { return };
-    let ann = User::sign_in(&fixture.console, "ann").await;
+    let ann = fixture.console.sign_in("ann").await;
     let wrong = ann.post("/session/step-up", &json!({"password": "wrong"})).await;
     assert_eq!((wrong.status, wrong.problem().code), (401, RefusalCode::BadLogin));
     let proved = ann.post("/session/step-up", &json!({"password": PASSWORD})).await;
     assert_eq!(proved.status, 200, "{}", proved.text);
     let new_cookie = session_cookie(&proved).unwrap();
-    assert_ne!(Some(new_cookie), ann.cookie());
+    assert_ne!(new_cookie, ann.cookie());
     assert_eq!(ann.get("/session").await.status, 401, "the old session id is invalid");
-    let session: UserBody =
-        User::with_headers(&fixture.console, &[("cookie", new_cookie)]).get_json("/session").await;
+    let session: UserBody = fixture.console.with_cookie(new_cookie).get_json("/session").await;
     assert!(session.proved_ms.unwrap() < 5_000 && session.subject == "local:ann");
 }
 
@@ -88,19 +84,19 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
     for name in ["vic", "nobody"] {
         let mut statuses = Vec::new();
         for _ in 0..8 {
-            statuses.push(User::try_sign_in(console, name, "wrong").await.unwrap_err().status);
+            statuses.push(console.try_sign_in(name, "wrong").await.unwrap_err().status);
         }
         // Even the right password is refused while the throttle is active.
-        statuses.push(User::try_sign_in(console, name, PASSWORD).await.unwrap_err().status);
+        statuses.push(console.try_sign_in(name, PASSWORD).await.unwrap_err().status);
         answers.push(statuses);
     }
     assert_eq!(answers[0], answers[1]);
     assert_eq!(answers[0][..5], [401; 5]);
     assert_eq!(answers[0][7..], [429; 2]);
     // Other users are not affected.
-    User::sign_in(console, "ann").await;
+    console.sign_in("ann").await;
     // Neither is the same user at another address.
-    let elsewhere = reqwest::Client::builder().local_address(Some([127, 0, 0, 2].into())).build().unwrap();
+    let elsewhere = harness::http_builder().local_address(Some([127, 0, 0, 2].into())).build().unwrap();
     let request = elsewhere.post(console.url("/api/v1/login")).headers(console.site_headers());
     let reply = request.json(&json!({"user": "vic", "password": PASSWORD})).send().await.unwrap();
     assert_eq!(reply.status(), 200);
@@ -112,23 +108,22 @@ async fn token_with_cookie_is_refused() {
     let Some(fixture) = start_with_users(&token_config(token)).await else { return };
     let console = &fixture.console;
     let bearer = format!("Bearer {token}");
-    let ci = User::with_headers(console, &[("authorization", &bearer)]);
+    let ci = console.with_headers(&[("authorization", &bearer)]);
     let session: UserBody = ci.get_json("/session").await;
     assert_eq!(
         (session.subject.as_str(), session.role, session.mode),
         ("token:ci", Role::Viewer, AuthMode::Token)
     );
     assert_eq!(ci.get("/clusters").await.status, 200);
-    let ann = User::sign_in(console, "ann").await;
-    let both = User::with_headers(console, &[("authorization", &bearer), ("cookie", ann.cookie().unwrap())]);
+    let ann = console.sign_in("ann").await;
+    let both = console.with_headers(&[("authorization", &bearer), ("cookie", ann.cookie())]);
     assert_eq!(both.get("/session").await.status, 401);
     for wrong in ["Bearer ", "Bearer zst-0123456789abcdef0123456789abcdeg", "Basic YW5uOng=", token] {
-        let wrong = User::with_headers(console, &[("authorization", wrong)]);
+        let wrong = console.with_headers(&[("authorization", wrong)]);
         assert_eq!(wrong.get("/session").await.status, 401);
     }
     // Programs may connect without an Origin.
-    let opened = try_open_with_headers(console, "zooscope.v1.json", None, ci.headers()).await;
-    assert!(opened.is_ok());
+    assert!(ci.try_stream(Codec::Json, None).await.is_ok());
     let frozen = ci.post("/freeze", &json!({"on": true, "reason": "a test"})).await;
     assert_eq!((frozen.status, frozen.problem().code), (403, RefusalCode::Forbidden));
     assert!(!console.log().contains(token), "no secret is logged");
@@ -146,10 +141,9 @@ async fn only_trusted_proxy_names_user() {
     );
     // Needs no ZooKeeper.
     let console = Console::start_with_config("127.0.0.1:1", &toml).await;
-    let with_headers = |headers: &[(&str, &str)]| User::with_headers(&console, headers);
     let secret = ("x-proxy-secret", "0123456789abcdef");
     let (user, groups) = (("x-forwarded-user", "ann"), ("x-forwarded-groups", "staff, sre"));
-    let ann = with_headers(&[secret, user, groups, ("x-forwarded-for", "203.0.113.7")]);
+    let ann = console.with_headers(&[secret, user, groups, ("x-forwarded-for", "203.0.113.7")]);
     let session: UserBody = ann.get_json("/session").await;
     assert_eq!((session.subject.as_str(), session.role), ("proxy:ann", Role::Operator));
     assert!(session.approver && session.mode == AuthMode::Proxy);
@@ -160,13 +154,10 @@ async fn only_trusted_proxy_names_user() {
         vec![secret, groups],
         vec![secret, user, groups, ("x_forwarded_user", "root")],
     ] {
-        assert_eq!(
-            with_headers(&wrong).get("/session").await.problem().code,
-            RefusalCode::NotSignedIn,
-            "{wrong:?}"
-        );
+        let code = console.with_headers(&wrong).get("/session").await.problem().code;
+        assert_eq!(code, RefusalCode::NotSignedIn, "{wrong:?}");
     }
-    let nobody = with_headers(&[secret, user, ("x-forwarded-groups", "staff")]).get("/session").await;
+    let nobody = console.with_headers(&[secret, user, ("x-forwarded-groups", "staff")]).get("/session").await;
     assert_eq!((nobody.status, nobody.problem().code), (403, RefusalCode::Forbidden));
     let offer: LoginMethod = console.get_json("/login").await;
     assert_eq!(offer.mode, AuthMode::Proxy);
@@ -175,21 +166,18 @@ async fn only_trusted_proxy_names_user() {
 #[tokio::test]
 async fn restart_ends_all_sessions() {
     let Some(mut fixture) = start_with_users("").await else { return };
-    let ann = User::sign_in(&fixture.console, "ann").await;
+    let ann = fixture.console.sign_in("ann").await;
     assert_eq!(ann.get("/session").await.status, 200);
-    let cookie = ann.cookie().unwrap().to_owned();
-    fixture.console.kill();
     fixture.console.restart().await;
-    let replayed = User::with_headers(&fixture.console, &[("cookie", &cookie)]).get("/session").await;
-    assert_eq!(replayed.status, 401);
+    assert_eq!(ann.get("/session").await.status, 401);
 }
 
 #[tokio::test]
 async fn user_lists_and_ends_own_sessions() {
     let Some(fixture) = start_with_users("").await else { return };
     let console = &fixture.console;
-    let [current, lost, third] = User::sign_in_each(console, ["ann", "ann", "ann"]).await;
-    let bob = User::sign_in(console, "bob").await;
+    let [current, lost, third] = console.sign_in_each(["ann", "ann", "ann"]).await;
+    let bob = console.sign_in("bob").await;
     let own: Vec<SignInSession> = current.get_json("/sign-ins").await;
     assert_eq!(own.len(), 3, "only the user's own sessions: {own:?}");
     assert_eq!(own.iter().filter(|one| one.current).count(), 1);
@@ -198,10 +186,10 @@ async fn user_lists_and_ends_own_sessions() {
         assert!(one.address.is_loopback() && one.age_ms < 60_000 && one.unused_ms <= one.age_ms, "{one:?}");
         assert!((14 * 60_000..=15 * 60_000).contains(&one.left_ms), "{one:?}");
         for user in [&current, &lost, &third] {
-            let cookie = user.cookie().unwrap();
+            let cookie = user.cookie();
             assert!(!cookie.contains(&one.id), "the id is not the cookie");
         }
-        let replay = User::with_headers(console, &[("cookie", &format!("zooscope={}", one.id))]);
+        let replay = console.with_cookie(&format!("zooscope={}", one.id));
         assert_eq!(replay.get("/session").await.status, 401);
     }
 
@@ -214,8 +202,7 @@ async fn user_lists_and_ends_own_sessions() {
     let sessions: Vec<SignInSession> = lost.get_json("/sign-ins").await;
     let id = &sessions.iter().find(|one| one.current).unwrap().id;
     let mut stream = lost.stream(Codec::Json).await;
-    let overview = stream.subscribe(View::Overview).await;
-    stream.wait_for(overview, TIMEOUT, "the stream is active", |_| true).await;
+    stream.load(View::Overview).await;
     let end = format!("/sign-ins/{id}/end");
     let forged =
         current.request("POST", &end).header("origin", "http://evil.example").header("x-zooscope", "1");
@@ -238,7 +225,7 @@ async fn user_idle_timeout_overrides_default() {
     let display = users_config(&[("wall", Role::Viewer, false)]).replace("[auth]\nmode = 'static'\n", "");
     let Some(fixture) = start_with_users(&format!("{display}idle = '7h'\n")).await else { return };
     let left = async |who: &str| {
-        let user = User::sign_in(&fixture.console, who).await;
+        let user = fixture.console.sign_in(who).await;
         user.get_json::<Vec<SignInSession>>("/sign-ins").await[0].left_ms / 60_000
     };
     assert!((6 * 60..7 * 60).contains(&left("wall").await));

@@ -2,9 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use harness::console::encode_query;
-use harness::stream::{StreamClient, try_open};
-use harness::{Console, Fixture, SharedFixture, TIMEOUT, User, eventually, zookeeper};
+use harness::stream::StreamClient;
+use harness::{Console, Fixture, SharedFixture, encode_query, zookeeper};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
@@ -12,13 +11,13 @@ use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::replica::Received;
-use zooscope_protocol::{ClientFrame, Node, RefusalCode, ServerFrame, View, ZnodePath};
+use zooscope_protocol::{ClientFrame, RefusalCode, ServerFrame, View, ZnodePath};
 
 static FIXTURE: SharedFixture = SharedFixture::new();
 
 async fn assert_unharmed(console: &Console) {
     assert_eq!(console.get("/clusters").await.status, 200);
-    assert!(!console.log().contains("panicked"), "{}", console.log());
+    console.assert_no_panic();
 }
 
 #[tokio::test]
@@ -147,8 +146,7 @@ async fn cross_origin_requests_are_refused() {
         assert_eq!((reply.status, reply.problem().code), (421, RefusalCode::ForeignHost), "{host}");
     }
     for wrong in [None, Some("http://evil.example"), Some("null")] {
-        let subprotocol = Codec::Json.subprotocol();
-        assert!(try_open(console, subprotocol, wrong).await.is_err(), "{wrong:?}");
+        assert!(console.try_stream(Codec::Json, wrong).await.is_err(), "{wrong:?}");
     }
     let page = console.send(console.request("GET", "/../../c/test/locks")).await;
     assert!(page.headers["content-security-policy"].to_str().unwrap().starts_with("default-src 'none'"));
@@ -161,7 +159,7 @@ async fn invalid_frame_keeps_stream_open() {
     let client = zookeeper::client(&zookeeper.connect()).await;
     zookeeper::put(&client, "/there", b"").await;
     for codec in Codec::ALL {
-        let mut stream = StreamClient::open_with_codec(console, codec).await;
+        let mut stream = console.stream(codec).await;
         let texts = [
             "",
             "{",
@@ -179,8 +177,7 @@ async fn invalid_frame_keeps_stream_open() {
             stream.send_raw(Message::Binary(bytes.into())).await;
             expect_refusal(&mut stream, RefusalCode::BadFrame).await;
         }
-        let id = stream.subscribe(View::Overview).await;
-        stream.wait_for(id, TIMEOUT, "the stream continues", |_| true).await;
+        let id = stream.load(View::Overview).await;
         let unknown = ClientFrame::Subscribe { id, cluster: "nobody".into(), view: View::Overview, at: None };
         stream.send(&unknown).await;
         expect_refusal(&mut stream, RefusalCode::UnknownCluster).await;
@@ -292,7 +289,7 @@ async fn invalid_parameters_are_refused_quickly() {
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         assert!(after < before + 32 * 1024, "{before} KiB before, {after} KiB after");
     }
-    assert!(!console.log().contains("panicked"), "{}", console.log());
+    console.assert_no_panic();
 }
 
 /// Spellings that some program could read as `/hidden/lock`.
@@ -347,10 +344,9 @@ async fn no_other_spelling_reveals_hidden_path() {
     for path in ["/hidden/lock", "/hidde\u{301}n/lock", "/hidd\u{e9}n/lock"] {
         zookeeper::put(&client, path, b"canary").await;
     }
-    let [vic, bob] = User::sign_in_each(&fixture.console, ["vic", "bob"]).await;
+    let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     let node = |text: &str| format!("/clusters/test/node?path={text}");
-    eventually("it is mirrored", TIMEOUT, async || bob.get(&node("/hidden/lock")).await.result::<Node>())
-        .await;
+    bob.wait_for_znode("/hidden/lock").await;
     assert_eq!(vic.get(&node("/hidden/lock")).await.status, 404);
     for other in PATH_SPELLINGS {
         // Decoded once, and encoded twice for a proxy that decodes.

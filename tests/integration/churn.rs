@@ -90,7 +90,7 @@ async fn console_matches_clients_after_churn() {
     expected.retain(|(path, ..)| path.starts_with("/churn"));
     expected.sort();
     stream
-        .wait_for(id, Duration::from_secs(5), "the stream matches the HTTP response", |content| {
+        .wait_for(id, "the stream matches the HTTP response", |content| {
             matches!(content, Content::Locks(list) if list.rows.iter().map(summary).eq(expected.clone()))
         })
         .await;

@@ -4,7 +4,7 @@ use harness::console::run_command_with_env;
 use harness::service::Service;
 use harness::user::token_config;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, options};
-use harness::{Fixture, ObjectState, TIMEOUT, User, eventually};
+use harness::{Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::auth::start_with_users;
@@ -106,7 +106,7 @@ async fn actions_obey_roles_confirmations_and_approvals() {
     expect(release, operator, 1, "(needs_approval)").await;
     assert_eq!(child_names(&client, "/locks/pay").await.len(), 2);
 
-    let bob = User::sign_in(&fixture.console, "bob").await;
+    let bob = fixture.console.sign_in("bob").await;
     let request = bob.get_json::<Value>("/approvals").await[0].take();
     let address = format!("/approvals/{}/approve", request["id"].as_str().unwrap());
     assert_eq!(bob.post(&address, &json!({"digest": request["plan"]["digest"]})).await.status, 200);

@@ -6,26 +6,15 @@ use futures::future::join_all;
 use harness::console::CLUSTER;
 use harness::stream::StreamClient;
 use harness::user::hex_sha256;
-use harness::{Console, TIMEOUT, User, confirmation, eventually, zookeeper};
+use harness::{TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::api::UserBody;
-use zooscope_protocol::bulk::{BulkProgress, BulkState};
+use zooscope_protocol::bulk::BulkState;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{ChildRange, Role, SubscriptionId, View, ZnodePath};
 
 use crate::auth::start_with_users;
 use crate::queue_fixture::create_items;
-
-const RELOAD_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Waits until a text has been logged `times` times.
-async fn wait_for_log(console: &Console, what: &str, times: usize) {
-    eventually(what, RELOAD_TIMEOUT, async || {
-        let log = console.log();
-        if log.matches(what).count() >= times { Ok(()) } else { Err(log) }
-    })
-    .await;
-}
 
 fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
     stream.content(id).map(|content| serde_json::to_string(content).unwrap()).unwrap_or_default()
@@ -35,32 +24,28 @@ fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
 async fn role_change_ends_session() {
     let Some(fixture) = start_with_users("").await else { return };
     let console = &fixture.console;
-    let [vic, ann, bob] = User::sign_in_each(console, ["vic", "ann", "bob"]).await;
+    let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let mut stream = ann.stream(Codec::Json).await;
-    let id = stream.subscribe(View::Overview).await;
-    stream.wait_for(id, TIMEOUT, "the stream is active", |_| true).await;
+    stream.load(View::Overview).await;
     let before = console.read_config();
 
     // An invalid file changes nothing.
     for wrong in ["[[[", "lissten = 'x'", "[[policy]]\npath = 'no'\n"] {
-        console.write_config(&format!("{before}{wrong}"));
-        console.reload_config();
+        console.reload_config(&format!("{before}{wrong}"));
     }
-    wait_for_log(console, "configuration reload failed", 1).await;
+    console.wait_for_log("configuration reload failed", 1).await;
     // A change that needs a restart is not applied in part.
-    console.write_config(&before.replace("mode = 'static'", "mode = 'static'\nidle = '3m'"));
-    console.reload_config();
-    wait_for_log(console, "requires a restart", 1).await;
+    console.reload_config(&before.replace("mode = 'static'", "mode = 'static'\nidle = '3m'"));
+    console.wait_for_log("requires a restart", 1).await;
     assert_eq!(ann.get("/session").await.status, 200);
 
     let viewer = config_with_ann_as_viewer(&before);
     let start = Instant::now();
-    console.write_config(&viewer);
-    console.reload_config();
-    let (reported, _) = stream.wait_until_closed(RELOAD_TIMEOUT).await;
-    assert!(reported.unwrap().contains("sign in again") && start.elapsed() < RELOAD_TIMEOUT);
+    console.reload_config(&viewer);
+    let (reported, _) = stream.wait_until_closed(TIMEOUT).await;
+    assert!(reported.unwrap().contains("sign in again") && start.elapsed() < TIMEOUT);
     assert_eq!(ann.get("/session").await.status, 401);
-    let ann = User::sign_in(console, "ann").await;
+    let ann = console.sign_in("ann").await;
     assert_eq!(ann.get_json::<UserBody>("/session").await.role, Role::Viewer);
     for other in [&vic, &bob] {
         assert_eq!(other.get("/session").await.status, 200, "other sessions continue");
@@ -76,14 +61,13 @@ async fn role_change_ends_session() {
         let end = viewer[start + 5..].find("[[auth.user]]").map_or(viewer.len(), |end| start + 5 + end);
         [&viewer[..start], &viewer[end..]].concat()
     };
-    console.write_config(&gone);
-    console.reload_config();
-    eventually("vic's session has ended", RELOAD_TIMEOUT, async || match vic.get("/session").await.status {
+    console.reload_config(&gone);
+    eventually("vic's session has ended", TIMEOUT, async || match vic.get("/session").await.status {
         401 => Ok(()),
         status => Err(status),
     })
     .await;
-    assert!(User::try_sign_in(console, "vic", harness::user::PASSWORD).await.is_err());
+    assert!(console.try_sign_in("vic", harness::user::PASSWORD).await.is_err());
 }
 
 /// ann is the first operator in the file.
@@ -98,35 +82,28 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
     let Some(fixture) = start_with_users("").await else { return };
     let console = &fixture.console;
     let client = fixture.client().await;
-    let bob = User::sign_in(console, "bob").await;
+    let bob = console.sign_in("bob").await;
     let before = console.read_config();
     for (queue, key, demoted) in
         [("/signed-out/queue", "signed-out", false), ("/demoted/queue", "demoted", true)]
     {
-        let ann = User::sign_in(console, "ann").await;
+        let ann = console.sign_in("ann").await;
         create_items(&client, queue, "item", 120).await;
         ann.wait_for_items(queue, 120).await;
         let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
         let plan = ann.plan_bulk(&request).await.unwrap();
         console.arm_failpoint("batch", 1);
-        let bulk = format!("/clusters/{CLUSTER}/bulk/{}", plan.digest);
-        let begun = ann.post(&format!("{bulk}/execute"), &confirmation("120", key)).await;
-        assert_eq!(begun.status, 200, "{}", begun.text);
+        ann.start_bulk(&plan.digest, &confirmation("120", key)).await.unwrap();
         console.wait_for_failpoint().await;
         if demoted {
-            console.write_config(&config_with_ann_as_viewer(&before));
-            console.reload_config();
-            wait_for_log(console, "configuration reloaded", 1).await;
+            console.reload_config(&config_with_ann_as_viewer(&before));
+            console.wait_for_log("configuration reloaded", 1).await;
         } else {
             assert_eq!(ann.post("/logout", &json!({})).await.status, 204);
         }
         assert_eq!(ann.get("/session").await.status, 401);
         console.disarm_failpoint();
-        let ended = eventually("the bulk has ended", TIMEOUT, async || {
-            let progress: BulkProgress = bob.get_json(&bulk).await;
-            if progress.is_finished() { Ok(progress) } else { Err(progress.left) }
-        })
-        .await;
+        let ended = bob.wait_for_bulk(&plan.digest, TIMEOUT).await;
         if demoted {
             assert_eq!((ended.state, ended.done, ended.failed, ended.left), (BulkState::Broken, 50, 50, 20));
             let because = ended.because.unwrap();
@@ -145,8 +122,8 @@ async fn new_deny_rule_applies_to_open_streams() {
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/secretive", "canary", 40, b"x").await;
     zookeeper::put(&client, "/open", b"").await;
-    let vic = User::sign_in(console, "vic").await;
-    let bob = User::sign_in(console, "bob").await;
+    let vic = console.sign_in("vic").await;
+    let bob = console.sign_in("bob").await;
     let mut stream = vic.stream(Codec::Json).await;
     let path = |text: &str| ZnodePath::parse(text).unwrap();
     let journal = stream.subscribe(View::Journal { path: None, limit: 1_000 }).await;
@@ -179,7 +156,7 @@ async fn new_deny_rule_applies_to_open_streams() {
         bob.get_json::<Value>(&format!("/clusters/{CLUSTER}/events?limit=1")).await["newest"].clone()
     };
     let (first, start) = (newest().await.as_u64().unwrap(), Instant::now());
-    stream.wait_for(journal, TIMEOUT, "the journal is shown", |_| true).await;
+    stream.wait_for(journal, "the journal is shown", |_| true).await;
     let limit = Duration::from_secs(60);
     let mut before = first;
     while before < first + 1_000 {
@@ -195,12 +172,11 @@ async fn new_deny_rule_applies_to_open_streams() {
     }
 
     let denied = "[[policy]]\npath = '/secretive/**'\ndeny = { viewer = ['view'] }\n";
-    console.write_config(&format!("{}{denied}", console.read_config()));
-    console.reload_config();
+    console.reload_config(&format!("{}{denied}", console.read_config()));
     let revoked = Instant::now();
     let all = |stream: &StreamClient| [journal, children, top].map(|id| content_json(stream, id)).concat();
     while all(&stream).contains("canary") || all(&stream).contains("secretive") {
-        let left = RELOAD_TIMEOUT.saturating_sub(revoked.elapsed());
+        let left = TIMEOUT.saturating_sub(revoked.elapsed());
         tokio::time::timeout(left, stream.next()).await.unwrap_or_else(|_| panic!("still: {}", all(&stream)));
     }
     let end = Instant::now() + Duration::from_secs(2);

@@ -17,7 +17,7 @@ use zooscope_protocol::bulk::BulkAction;
 use crate::bulk::bulk_request;
 use crate::mirror::assert_matches_tree;
 use crate::queue_fixture::{child_names, count_items, create_items, dead_letter_action, requeue_action};
-use crate::znode_actions::{bulk_deletion, node_target, read_tree, restore_job};
+use crate::znode_actions::{bulk_deletion, read_tree, restore_job};
 
 /// In the order of an execution. `on_its_way` kills while the transaction is being sent.
 const FAILPOINTS: [&str; 9] =
@@ -69,14 +69,10 @@ async fn start_operation(console: &Console, operation: Operation, queue: &str, k
     let action = match operation {
         Operation::Requeue => requeue_action(&item),
         Operation::DeadLetter | Operation::Bulk => dead_letter_action(&item),
-        Operation::DeleteTree => Action::DeleteTree(node_target(&console.wait_for_znode(queue).await)),
+        Operation::DeleteTree => Action::DeleteTree(console.wait_for_target(queue).await),
     };
     let plan = console.plan(&action).await.unwrap();
-    let path = format!("/clusters/{}/plans/{}/execute", harness::console::CLUSTER, plan.digest);
-    let request = console.request("POST", &path).headers(console.site_headers());
-    let request = request.json(&confirmation(&plan.confirm.expected, key));
-    // A killed console never replies.
-    tokio::spawn(async move { drop(request.send().await) });
+    tokio::spawn(console.execution_request(&plan.digest, &confirmation(&plan.confirm.expected, key)).send());
     None
 }
 
@@ -228,7 +224,7 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
         zookeeper::put(&client, &path, path.repeat(2_000).as_bytes()).await;
     }
     let mut expected = read_tree(&client, &root).await;
-    let target = node_target(&console.wait_for_znode(&root).await);
+    let target = console.wait_for_target(&root).await;
     assert_matches_tree(console, &client, &root, RECOVERY_TIMEOUT).await;
     let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
     // After the first transaction.

@@ -146,9 +146,6 @@ async fn sharded_queue_is_shown_as_separate_queues() {
     fixture.wait_for_depth(shard, 2, None).await;
     assert_eq!(fixture.item_texts(shard).await, ["first", "second"]);
     fixture.assert_not_recognised(path).await;
-    let lock = eventually("the sharder's leader is shown", TIMEOUT, async || {
-        fixture.console().lock(leader).await.filter(|lock| lock.lock.held_by == 1).ok_or("no leader")
-    })
-    .await;
-    assert_eq!(lock.lock.holders[0].session.unwrap().to_string(), session);
+    let lock = fixture.console().wait_for_lock(leader, |lock| lock.held_by == 1).await;
+    assert_eq!(lock.holders[0].session.unwrap().to_string(), session);
 }

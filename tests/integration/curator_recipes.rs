@@ -37,7 +37,7 @@ async fn mutex_passes_to_next_waiter() {
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[3], &[&names[0]]).await;
     peer.release(&names[0]).await.unwrap();
-    let idle = fixture.wait_for_order(path, &[], &[]).await.lock;
+    let idle = fixture.wait_for_order(path, &[], &[]).await;
     assert_eq!((idle.kind, idle.held_by, idle.blocked), (LockKind::Mutex, 0, 0), "idle locks are shown");
 }
 
@@ -103,11 +103,7 @@ async fn revocation_request_keeps_holder() {
         if reported["revocations"] == 1 { Ok(()) } else { Err(reported) }
     })
     .await;
-    let asked = eventually("the console shows the new version", TIMEOUT, async || {
-        let lock = fixture.console().lock(path).await.expect("the lock").lock;
-        if lock.holders[0].version == 1 { Ok(lock) } else { Err(lock.holders) }
-    })
-    .await;
+    let asked = fixture.console().wait_for_lock(path, |lock| lock.holders[0].version == 1).await;
     assert_eq!(asked.holders[0].path, holder.path, "the request does not release the lock");
     assert_eq!(asked.holders[0].identity, None, "the request is not an identity");
     fixture.hand_over("revocable", &["impatient"]).await;
@@ -336,7 +332,7 @@ async fn group_members_are_present() {
         // The znode is created in the background.
         fixture.console().wait_for_znode(&format!("{path}/{name}")).await;
     }
-    let lock = fixture.wait_for_order(path, &names, &[]).await.lock;
+    let lock = fixture.wait_for_order(path, &names, &[]).await;
     assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Group, 3, 0));
     assert!(lock.recipe.0.contains(&"curator.GroupMember".to_owned()), "{}", lock.recipe);
     assert_states(&lock.holders, MemberState::Present);

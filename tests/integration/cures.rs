@@ -85,11 +85,7 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
     let writer = members.iter().find(|name| name.contains("__lock__")).unwrap();
     let (_, _, watcher) = reader.get_and_watch_data(&format!("{path}/{writer}")).await.unwrap();
 
-    let lock = eventually("the writer waits", TIMEOUT, async || match fixture.console().lock(path).await {
-        Some(lock) if lock.lock.blocked == 1 => Ok(lock.lock),
-        other => Err(other.map(|lock| lock.lock.blocked)),
-    })
-    .await;
+    let lock = fixture.console().wait_for_lock(path, |lock| lock.blocked == 1).await;
     let waiting = &lock.waiters[0];
     let early = fixture.console().plan(&release_action(waiting)).await.unwrap_err();
     assert_eq!(early.code, RefusalCode::NotHolder, "waiters cannot be released");

@@ -27,6 +27,11 @@ async fn get_deadlocks(fixture: &Fixture) -> Vec<Deadlock> {
     fixture.console.get_json("/clusters/test/deadlocks").await
 }
 
+async fn wait_for_confirmed_deadlock(fixture: &Fixture) -> Deadlock {
+    let is_confirmed = |deadlocks: &Vec<Deadlock>| deadlocks.len() == 1 && deadlocks[0].confirmed;
+    fixture.console.wait_for_json("/clusters/test/deadlocks", is_confirmed).await.remove(0)
+}
+
 async fn get_waits(fixture: &Fixture) -> WaitGraph {
     fixture.console.get_json("/clusters/test/waits").await
 }
@@ -75,14 +80,7 @@ async fn deadlock_is_reported_with_its_cycle() {
     assert_eq!(get_deadlocks(&fixture).await, Vec::new(), "a single wait is no deadlock");
     acquire_in(&fixture, &peer, &bob_a, "/a", 2).await;
     acquire_in(&fixture, &peer, &cleo_a, "/a", 3).await;
-    let reported = eventually("the deadlock is confirmed", TIMEOUT, async || {
-        let reported = get_deadlocks(&fixture).await;
-        match reported.as_slice() {
-            [deadlock] if deadlock.confirmed => Ok(deadlock.clone()),
-            _ => Err(reported),
-        }
-    })
-    .await;
+    let reported = wait_for_confirmed_deadlock(&fixture).await;
     let cycle: BTreeSet<_> = reported
         .members
         .iter()
@@ -109,11 +107,7 @@ async fn deadlock_is_reported_with_its_cycle() {
     let observer = fixture.client().await;
     observer.delete(victim.member.as_str(), None).await.unwrap();
     peer.wait_for_state(&ann_b, ObjectState::Holding).await;
-    eventually("the deadlock has ended", TIMEOUT, async || {
-        let reported = get_deadlocks(&fixture).await;
-        if reported.is_empty() { Ok(()) } else { Err(reported) }
-    })
-    .await;
+    fixture.console.wait_for_json("/clusters/test/deadlocks", Vec::<Deadlock>::is_empty).await;
 }
 
 #[tokio::test]
@@ -199,12 +193,8 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
 
     let p3_lock = create_object(&peer, "p3", "Lock", "/lock", json!({})).await;
     acquire_in(&fixture, &peer, &p3_lock, "/lock", 3).await;
-    let reported = eventually("all three are deadlocked", TIMEOUT, async || {
-        let reported = get_deadlocks(&fixture).await;
-        if reported.len() == 1 && reported[0].confirmed { Ok(reported) } else { Err(reported) }
-    })
-    .await;
-    let sessions: BTreeSet<_> = reported[0].members.iter().map(|member| member.session.to_string()).collect();
+    let reported = wait_for_confirmed_deadlock(&fixture).await;
+    let sessions: BTreeSet<_> = reported.members.iter().map(|member| member.session.to_string()).collect();
     assert!(sessions.contains(&p1), "{reported:?}");
     let graph = get_waits(&fixture).await;
     let stuck = graph.sessions.iter().filter(|node| node.deadlocked).map(|node| node.session.to_string());

@@ -6,7 +6,7 @@ use harness::console::{run_command, run_command_with_env};
 use harness::service::{Service, unused_port};
 use harness::user::users_config;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender};
-use harness::{Console, Fixture, TIMEOUT, User, eventually, write_private_file};
+use harness::{ApiClient, Console, Fixture, HTTP, TIMEOUT, eventually, write_private_file};
 use serde_json::{Value, json};
 use zooscope_protocol::Role;
 
@@ -29,9 +29,8 @@ async fn key_works_once_and_guards_every_route() {
     .unwrap();
     let link = console.wait_for_word("?key=", 0).await;
     let origin = link.split_once("/?").unwrap().0;
-    let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build().unwrap();
     for (method, path) in routes().into_iter().chain([("GET".into(), "/".into())]) {
-        let request = http.request(method.parse().unwrap(), format!("{origin}{}", example_url(&path)));
+        let request = HTTP.request(method.parse().unwrap(), format!("{origin}{}", example_url(&path)));
         let response = request.header("origin", origin).header("x-zooscope", "1").send().await.unwrap();
         assert_eq!(
             response.status(),
@@ -39,13 +38,13 @@ async fn key_works_once_and_guards_every_route() {
             "{method} {path}"
         );
     }
-    let response = http.get(&link).send().await.unwrap();
+    let response = HTTP.get(&link).send().await.unwrap();
     let cookie = response.headers()["set-cookie"].to_str().unwrap().split(';').next().unwrap();
     let request =
-        http.get(format!("{origin}/api/v1/session")).header("cookie", cookie).header("host", "any.example");
+        HTTP.get(format!("{origin}/api/v1/session")).header("cookie", cookie).header("host", "any.example");
     assert_eq!(request.send().await.unwrap().json::<Value>().await.unwrap()["role"], "viewer");
-    assert_eq!(http.get(&link).send().await.unwrap().status(), 401);
-    assert_eq!(http.get(console.wait_for_word("?key=", 1).await).send().await.unwrap().status(), 303);
+    assert_eq!(HTTP.get(&link).send().await.unwrap().status(), 401);
+    assert_eq!(HTTP.get(console.wait_for_word("?key=", 1).await).send().await.unwrap().status(), 303);
 }
 
 #[tokio::test]
@@ -126,10 +125,9 @@ async fn ops_listener_hides_paths_and_reports_shutdown() {
         zookeeper::put(&client, lock, b"").await;
         client.create(&format!("{lock}/{}", kazoo_contender(0)), b"", &EPHEMERAL).await.unwrap();
     }
-    let http = reqwest::Client::new();
     let wait_for = async |path: &str, text: &str| {
         eventually(text, TIMEOUT, async || {
-            let reply = fixture.console.send(http.get(format!("http://127.0.0.1:{port}{path}"))).await;
+            let reply = fixture.console.send(HTTP.get(format!("http://127.0.0.1:{port}{path}"))).await;
             if reply.text.contains(text) { Ok(reply) } else { Err(reply.text) }
         })
         .await
@@ -145,24 +143,18 @@ async fn ops_listener_hides_paths_and_reports_shutdown() {
 async fn restart_keeps_only_valid_sessions() {
     let config = users_config(&[("ann", Role::Operator, false), ("bob", Role::Admin, false)]);
     let mut console = Console::start_with_config("127.0.0.1:1", &config).await;
-    let [ann, bob] =
-        User::sign_in_each(&console, ["ann", "bob"]).await.map(|user| user.cookie().unwrap().to_owned());
-    let status = async |console: &Console, cookie: &str| {
-        User::with_headers(console, &[("cookie", cookie)]).get("/session").await.status
-    };
+    let [ann, bob] = console.sign_in_each(["ann", "bob"]).await;
+    let status = async |user: &ApiClient| user.get("/session").await.status;
     terminate(&console);
     wait_for_exit(&mut console).await;
     console.write_config(&config.replace("'admin'", "'viewer'"));
     console.restart().await;
-    assert_eq!((status(&console, &ann).await, status(&console, &bob).await), (200, 401));
+    assert_eq!((status(&ann).await, status(&bob).await), (200, 401));
     console.restart().await;
-    assert_eq!(status(&console, &ann).await, 200, "after a crash");
+    assert_eq!(status(&ann).await, 200, "after a crash");
 
     console.limit_file_size(Some(1));
-    assert_eq!(
-        User::with_headers(&console, &[("cookie", &ann)]).post("/logout", &json!({})).await.status,
-        204
-    );
+    assert_eq!(ann.post("/logout", &json!({})).await.status, 204);
     console.restart().await;
-    assert_eq!(status(&console, &ann).await, 401, "signed out on a full disk, right before a crash");
+    assert_eq!(status(&ann).await, 401, "signed out on a full disk, right before a crash");
 }

@@ -3,24 +3,19 @@
 use std::io::Read as _;
 
 use flate2::read::GzDecoder;
-use harness::console::encode_query;
+use harness::user::hex_sha256;
 use harness::zookeeper::{EPHEMERAL, create_sequential};
-use harness::{Fixture, TIMEOUT, User, eventually, zookeeper};
+use harness::{ApiClient, Fixture, TIMEOUT, encode_query, eventually, zookeeper};
 use reqwest::header::{CONTENT_DISPOSITION, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::{Bytes, Node, RefusalCode};
 
 use crate::auth::start_with_users;
 
-async fn wait_for_children(user: &User<'_>, path: &str, count: u64) {
-    eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
-        let reply = user.get(&format!("/clusters/test/children?path={path}")).await;
-        let total = serde_json::from_str::<Value>(&reply.text).map(|page| page["total"].clone());
-        if total.is_ok_and(|total| total == count) { Ok(()) } else { Err(reply.text) }
-    })
-    .await;
+async fn wait_for_children(user: &ApiClient, path: &str, count: u64) {
+    let url = format!("/clusters/test/children?path={path}");
+    user.wait_for_json(&url, |page: &Value| page["total"] == count).await;
 }
 
 /// The uncompressed lines.
@@ -32,7 +27,7 @@ async fn read_lines(response: reqwest::Response) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-async fn export(user: &User<'_>, query: &str) -> Vec<String> {
+async fn export(user: &ApiClient, query: &str) -> Vec<String> {
     read_lines(user.request("GET", &format!("/clusters/test/export?{query}")).send().await.unwrap()).await
 }
 
@@ -40,9 +35,8 @@ async fn export(user: &User<'_>, query: &str) -> Vec<String> {
 fn znodes(lines: &[String]) -> Vec<Value> {
     let [_, znodes @ .., end] = lines else { panic!("{lines:?}") };
     let text: String = znodes.iter().map(|line| format!("{line}\n")).collect();
-    let sha256: String = Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
     let end: Value = serde_json::from_str(end).unwrap();
-    assert_eq!(end, json!({"znodes": znodes.len(), "sha256": sha256}));
+    assert_eq!(end, json!({"znodes": znodes.len(), "sha256": hex_sha256(&text)}));
     znodes.iter().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
@@ -82,14 +76,14 @@ async fn export_has_exact_data_of_every_znode() {
     let Some(fixture) = Fixture::start().await else { return };
     let client = fixture.client().await;
     create_app(&client).await;
-    let nobody = User::with_headers(&fixture.console, &[]);
-    wait_for_children(&nobody, "/app", 7).await;
+    let console = &fixture.console;
+    wait_for_children(console, "/app", 7).await;
     eventually("the counter is mirrored", TIMEOUT, async || {
         let stat = fixture.console.node("/app/empty").await.map(|node| node.stat);
         if stat.is_some_and(|stat| stat.children_created() == 3) { Ok(()) } else { Err(stat) }
     })
     .await;
-    let lines = export(&nobody, "path=/app").await;
+    let lines = export(console, "path=/app").await;
     let header: Value = serde_json::from_str(&lines[0]).unwrap();
     assert_eq!(
         (&header["format"], &header["path"], &header["acl"]),
@@ -111,14 +105,14 @@ async fn export_has_exact_data_of_every_znode() {
     let empty = exported.iter().find(|line| line["path"] == "/app/empty").unwrap();
     assert_eq!(empty["children_created"], 3, "the next sequential child gets this number");
 
-    assert_eq!(export(&nobody, "path=/app").await[1..], lines[1..], "nothing has changed");
-    let without_acls = znodes(&export(&nobody, "path=/app&acl=false").await);
+    assert_eq!(export(console, "path=/app").await[1..], lines[1..], "nothing has changed");
+    let without_acls = znodes(&export(console, "path=/app&acl=false").await);
     assert!(without_acls.iter().all(|line| line.get("acl").is_none()));
-    assert!(znodes(&export(&nobody, "path=/").await).len() > exported.len());
+    assert!(znodes(&export(console, "path=/").await).len() > exported.len());
     let entries = fixture.console.audit().await.items;
     let entry = entries.iter().filter(|entry| entry.kind == "export").nth(1).unwrap();
     assert_eq!((entry.cluster.as_str(), entry.path.as_deref()), ("test", Some("/app")));
-    let foreign = nobody.request("GET", "/clusters/test/export?path=/app");
+    let foreign = console.request("GET", "/clusters/test/export?path=/app");
     let foreign = fixture.console.send(foreign.header("sec-fetch-site", "cross-site")).await;
     assert_eq!(foreign.problem().code, RefusalCode::ForeignRequest);
 }
@@ -132,7 +126,7 @@ async fn change_during_export_is_marked() {
     for path in ["/slow/deleted", "/slow/replaced", "/slow/same"] {
         zookeeper::put(&client, path, &noise(10_000)).await;
     }
-    let bob = User::sign_in(&fixture.console, "bob").await;
+    let bob = fixture.console.sign_in("bob").await;
     wait_for_children(&bob, "/slow", 18).await;
     // The response starts before the ACLs are read.
     let response = bob.request("GET", "/clusters/test/export?path=/slow").send().await.unwrap();
@@ -163,7 +157,7 @@ async fn export_has_no_hidden_or_masked_data() {
     let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
     let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, app)];
     client.create("/app/secured", b"x", &CreateMode::Persistent.with_acls(Acls::new(&acls))).await.unwrap();
-    let [vic, bob] = User::sign_in_each(&fixture.console, ["vic", "bob"]).await;
+    let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     wait_for_children(&bob, "/app", 4).await;
     let lines = export(&vic, "path=/app").await;
     let text = lines.join("\n");

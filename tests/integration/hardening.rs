@@ -3,9 +3,8 @@
 use std::time::{Duration, Instant};
 
 use harness::console::{run_command, run_with_config, serve_arguments};
-use harness::stream::StreamClient;
 use harness::user::{PASSWORD, users_config};
-use harness::{Console, Fixture, TIMEOUT, User, eventually, write_private_file};
+use harness::{Console, Fixture, HTTP, TIMEOUT, eventually, write_private_file};
 use reqwest::header::HeaderMap;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -99,11 +98,11 @@ async fn console_with_certificate_speaks_only_tls() {
     let tls = TlsFiles::new();
     let root = reqwest::Certificate::from_pem(tls.pem.as_bytes()).unwrap();
     let toml = format!("{}{}", users_config(&[("bob", Role::Admin, false)]), tls.config());
-    let client = reqwest::Client::builder().tls_certs_only([root]);
+    let client = harness::http_builder().tls_certs_only([root]).build().unwrap();
     let console =
         Console::start_with_client(serve_arguments(&["test=127.0.0.1:1"], &[]), &toml, client).await;
     assert!(console.url("").starts_with("https://"));
-    let (bob, reply) = User::try_sign_in(&console, "bob", PASSWORD).await.unwrap();
+    let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
     let cookie = reply.headers["set-cookie"].to_str().unwrap();
     assert!(
         cookie.starts_with("__Host-zooscope=") && cookie.contains("Secure") && cookie.contains("Path=/"),
@@ -118,14 +117,14 @@ async fn console_with_certificate_speaks_only_tls() {
     let foreign =
         bob.request("POST", "/logout").header("origin", &plain).header("x-zooscope", "1").json(&json!({}));
     assert_eq!(console.send(foreign).await.problem().code, RefusalCode::ForeignRequest);
-    assert!(reqwest::get(&plain).await.is_err(), "HTTP without TLS fails");
+    assert!(HTTP.get(&plain).send().await.is_err(), "HTTP without TLS fails");
 }
 
 #[tokio::test]
 async fn every_response_has_security_headers() {
     let Some(fixture) = start_with_users("").await else { return };
     let console = &fixture.console;
-    let [vic, bob] = User::sign_in_each(console, ["vic", "bob"]).await;
+    let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
     let client = reqwest::Client::new();
     let page = async |path: &str| console.send(client.get(console.url(path))).await;
     let long = "a".repeat(20_000);
@@ -144,7 +143,7 @@ async fn every_response_has_security_headers() {
         ("wrong body", bob.post("/freeze", &json!({"on": "perhaps"})).await, 400),
         ("too long", bob.post("/freeze", &json!({"on": true, "reason": "x".repeat(70_000)})).await, 413),
         ("foreign host", console.send(foreign_host).await, 421),
-        ("wrong login", User::try_sign_in(console, "bob", "wrong").await.unwrap_err(), 401),
+        ("wrong login", console.try_sign_in("bob", "wrong").await.unwrap_err(), 401),
         ("long login", console.post("/login", &json!({"user": "a", "password": long})).await, 413),
     ];
     let common: HeaderMap = HeaderMap::from_iter(
@@ -238,7 +237,7 @@ async fn slow_or_long_headers_do_not_block_others() {
 async fn sign_in_flood_uses_bounded_memory() {
     let Some(fixture) = start_with_users("").await else { return };
     let console = &fixture.console;
-    let bob = User::sign_in(console, "bob").await;
+    let bob = console.sign_in("bob").await;
     let before = console.resident_kib();
     let flood = async {
         let tries = (0..300).map(|index| {
@@ -272,7 +271,7 @@ async fn sign_in_flood_uses_bounded_memory() {
 async fn oversized_frame_closes_stream() {
     let Some(fixture) = Fixture::start().await else { return };
     for codec in Codec::ALL {
-        let mut stream = StreamClient::open_with_codec(&fixture.console, codec).await;
+        let mut stream = fixture.console.stream(codec).await;
         stream.send_raw(Message::Text(" ".repeat(Codec::MAX_CLIENT_BYTES + 1).into())).await;
         let (_, code) = stream.wait_until_closed(Duration::from_secs(5)).await;
         assert!(code.is_none_or(|code| code == 1009), "{code:?}");
@@ -295,22 +294,19 @@ async fn oversized_frame_closes_stream() {
 #[tokio::test]
 async fn streams_per_user_are_limited() {
     let Some(fixture) = start_with_users("[limits]\nstreams_per_person = 2\n").await else { return };
-    let ann = User::sign_in(&fixture.console, "ann").await;
+    let ann = fixture.console.sign_in("ann").await;
     let (mut first, mut second) = (ann.stream(Codec::Json).await, ann.stream(Codec::Json).await);
     // A stream counts once its first frame has been sent.
     for stream in [&mut first, &mut second] {
-        let id = stream.subscribe(View::Overview).await;
-        stream.wait_for(id, TIMEOUT, "the stream is active", |_| true).await;
+        stream.load(View::Overview).await;
     }
     let (reason, _) = ann.stream(Codec::Json).await.wait_until_closed(Duration::from_secs(5)).await;
     assert!(reason.unwrap().contains("too many"));
-    let id = first.subscribe(View::Status).await;
-    first.wait_for(id, TIMEOUT, "open streams continue", |_| true).await;
+    first.load(View::Status).await;
     drop(first);
-    let bob = User::sign_in(&fixture.console, "bob").await;
+    let bob = fixture.console.sign_in("bob").await;
     let mut other = bob.stream(Codec::Json).await;
-    let id = other.subscribe(View::Overview).await;
-    other.wait_for(id, TIMEOUT, "the limit applies to each user", |_| true).await;
+    other.load(View::Overview).await;
     let mut again = eventually("a closed stream makes room", TIMEOUT, async || {
         let mut again = ann.stream(Codec::Json).await;
         // If the limit is still reached, the console closes the stream.
@@ -321,6 +317,5 @@ async fn streams_per_user_are_limited() {
         }
     })
     .await;
-    let id = again.subscribe(View::Overview).await;
-    again.wait_for(id, TIMEOUT, "the stream is active", |_| true).await;
+    again.load(View::Overview).await;
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use harness::requirements::or_skip;
 use harness::stream::StreamClient;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, wait_for_children};
-use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, User, eventually};
+use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::Client;
 use zooscope::clock;
@@ -64,11 +64,7 @@ async fn pass_on(
     wait_for_children(observer, LOCK, clients.len()).await;
     let expected: Vec<String> = clients.iter().map(|(_, session)| session.clone()).collect();
     if let Some(console) = console {
-        eventually("the console shows the change", TIMEOUT, async || {
-            let shown = console.lock(LOCK).await.map(|body| sessions(&body.lock));
-            if shown.as_ref() == Some(&expected) { Ok(()) } else { Err(shown) }
-        })
-        .await;
+        console.wait_for_lock(LOCK, |lock| sessions(lock) == expected).await;
     }
     let pause = 300 + clock::now().0.unsigned_abs() % 500;
     tokio::time::sleep(Duration::from_millis(pause)).await;
@@ -125,7 +121,7 @@ async fn past_matches_clients_even_after_crash() {
         Content::Lock(detail) => detail.holders[0].session.unwrap().to_string() == moments[3].sessions[0],
         _ => false,
     };
-    stream.wait_for(id, TIMEOUT, "the holder at that time", shows_holder).await;
+    stream.wait_for(id, "the holder at that time", shows_holder).await;
     drop(stream);
 
     // Changes of the last second are lost.
@@ -150,25 +146,20 @@ async fn hidden_lock_has_no_past() {
     const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
     let Some(fixture) = start_with_users(RULES).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
-    let [vic, bob] = User::sign_in_each(&fixture.console, ["vic", "bob"]).await;
+    let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     for (name, path) in [("a", "/hidden/lock"), ("b", "/open/lock")] {
         kazoo.create_client(name, "Lock", path, json!({})).await;
         kazoo.hold(name).await;
     }
     let timeline = "/clusters/test/history/lock?path=/hidden/lock";
     for address in [timeline, "/clusters/test/history/lock?path=/open/lock"] {
-        eventually("the lock is recorded", TIMEOUT, async || bob.get(address).await.result::<LockTimeline>())
-            .await;
+        bob.wait_for_json::<LockTimeline>(address, |_| true).await;
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
     let at = clock::now();
     let step = format!("/clusters/test/history/step?to=next&at={at}");
     kazoo.release("a").await.unwrap();
-    eventually("the release is recorded", TIMEOUT, async || {
-        let next: HistoryStep = bob.get_json(&step).await;
-        next.at.ok_or(())
-    })
-    .await;
+    bob.wait_for_json(&step, |next: &HistoryStep| next.at.is_some()).await;
     assert_eq!(vic.get_json::<HistoryStep>(&step).await.at, None, "nothing else has changed");
     for view in ["locks", "queues", "sessions", "waits", "findings", "deadlocks"] {
         let address = format!("/clusters/test/{view}?at={at}");

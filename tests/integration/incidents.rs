@@ -6,7 +6,7 @@ use harness::alert_receiver::AlertReceiver;
 use harness::console::run_with_config;
 use harness::service::unused_port;
 use harness::zookeeper::options;
-use harness::{Fixture, Peer, TIMEOUT, User, eventually, write_private_file};
+use harness::{ApiClient, Fixture, Peer, TIMEOUT, eventually, write_private_file};
 use reqwest::header::ACCEPT;
 use ring::hmac;
 use serde_json::{Value, json};
@@ -61,10 +61,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
     .await;
 
     // The receiver has been down until now. The alert must survive a crash.
-    eventually("the delivery fails", TIMEOUT, async || {
-        console.log().contains("cannot deliver an alert").then_some(()).ok_or(())
-    })
-    .await;
+    console.wait_for_log("cannot deliver an alert", 1).await;
     // Incidents are saved once a second.
     tokio::time::sleep(Duration::from_secs(2)).await;
     fixture.console.restart().await;
@@ -76,8 +73,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
     assert!(opened["url"].as_str().unwrap().starts_with(&link), "{opened}");
     let (headers, body) = receiver.0.lock()[0].clone();
     let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()), body.as_bytes());
-    let tag: String = tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(headers["x-zooscope-signature"], format!("sha256={tag}").as_str());
+    assert_eq!(headers["x-zooscope-signature"], format!("sha256={}", hex::encode(tag)).as_str());
 
     console.wait_until_live(TIMEOUT).await;
     let holder = console.wait_for_holder("/locks/pay").await;
@@ -114,8 +110,8 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     for lock in locks {
         block_lock(&kazoo, lock).await;
     }
-    let [vic, ann, bob] = User::sign_in_each(&fixture.console, ["vic", "ann", "bob"]).await;
-    let incidents = async |user: &User<'_>| user.get_json::<IncidentPage>("/clusters/test/incidents").await;
+    let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
+    let incidents = async |user: &ApiClient| user.get_json::<IncidentPage>("/clusters/test/incidents").await;
     let all = eventually("both incidents open", INCIDENT_TIMEOUT, async || {
         let page = incidents(&bob).await;
         if page.open == 2 { Ok(page.items) } else { Err(page) }
@@ -128,7 +124,7 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     assert_eq!(vic.get(&format!("/clusters/test/incidents/{}", hidden.id)).await.status, 404);
 
     let contention =
-        async |user: &User<'_>| user.get_json::<ContentionMap>("/clusters/test/history/contention").await;
+        async |user: &ApiClient| user.get_json::<ContentionMap>("/clusters/test/history/contention").await;
     eventually("both waits are in the contention map", TIMEOUT, async || {
         let map = contention(&bob).await;
         if map.rows.len() == 2 { Ok(()) } else { Err(map.rows) }
@@ -138,8 +134,7 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     assert_eq!((map.rows.len(), map.rows[0].name.as_str()), (1, "/open/lock"));
     assert_eq!(map.total.iter().sum::<u64>(), map.rows[0].blocked_ms, "hidden locks are not in the total");
     for (user, expected) in [(&vic, false), (&bob, true)] {
-        let request = reqwest::Client::new().get(fixture.console.url("/metrics"));
-        let metrics = fixture.console.send(request.header("cookie", user.cookie().unwrap())).await.text;
+        let metrics = user.metrics().await;
         assert!(metrics.contains("path=\"/open/lock\""), "{metrics}");
         assert_eq!(metrics.contains("hidden"), expected, "{metrics}");
     }

@@ -38,7 +38,7 @@ async fn lock_passes_to_next_waiter() {
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[3], &[&names[0]]).await;
     peer.release(&names[0]).await.unwrap();
-    let idle = fixture.wait_for_order(path, &[], &[]).await.lock;
+    let idle = fixture.wait_for_order(path, &[], &[]).await;
     assert_eq!((idle.kind, idle.held_by, idle.blocked), (LockKind::Mutex, 0, 0), "idle locks are shown");
 }
 
@@ -51,13 +51,13 @@ async fn persistent_lock_outlives_session() {
     }
     peer.hold("persistent").await;
     peer.start_acquiring("heir").await;
-    let lock = fixture.wait_for_order(path, &["persistent"], &["heir"]).await.lock;
+    let lock = fixture.wait_for_order(path, &["persistent"], &["heir"]).await;
     assert_eq!(lock.holders[0].session, None, "a persistent znode has no owner");
     assert_eq!(lock.waiters[0].waits_for.as_ref(), Some(&lock.holders[0].path));
     peer.command(json!({"do": "end", "client": "persistent"})).await;
     let observer = fixture.observer().await;
     observer.sync(path).await.unwrap();
-    let lock = fixture.wait_for_order(path, &["persistent"], &["heir"]).await.lock;
+    let lock = fixture.wait_for_order(path, &["persistent"], &["heir"]).await;
     assert_eq!(peer.report().await.get("heir").unwrap().state, ObjectState::Waiting);
     observer.delete(lock.holders[0].path.as_str(), None).await.unwrap();
     peer.wait_for_state("heir", ObjectState::Holding).await;
@@ -222,7 +222,7 @@ async fn party_is_a_group() {
             peer.start_acquiring(name).await;
         }
         let members: Vec<_> = names.iter().map(String::as_str).collect();
-        let lock = fixture.wait_for_order(path, &members, &[]).await.lock;
+        let lock = fixture.wait_for_order(path, &members, &[]).await;
         assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Group, 3, 0));
         assert!(lock.recipe.0.contains(&format!("kazoo.{kind}")), "{}", lock.recipe);
         assert_states(&lock.holders, MemberState::Present);
@@ -248,7 +248,7 @@ async fn lease_outlives_session() {
     let report = peer.report().await;
     let holds = names.iter().map(|name| report.get(name).unwrap().holds);
     assert_eq!(holds.collect::<Vec<_>>(), [Some(true), Some(false)]);
-    let lock = fixture.wait_for_order(path, &[&names[0]], &[]).await.lock;
+    let lock = fixture.wait_for_order(path, &[&names[0]], &[]).await;
     assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Lease, 1, 0));
     assert!(lock.recipe.0.contains(&"kazoo.NonBlockingLease".to_owned()), "{}", lock.recipe);
     let holder = &lock.holders[0];
@@ -286,7 +286,7 @@ async fn multi_lease_is_shown_as_separate_leases() {
     let holds: Vec<_> = names.iter().map(|name| report.get(name).unwrap().holds.unwrap()).collect();
     assert_eq!(holds, [true, true, false]);
     for (number, name) in names[..2].iter().enumerate() {
-        let lock = fixture.wait_for_order(&format!("{path}/{number}"), &[name], &[]).await.lock;
+        let lock = fixture.wait_for_order(&format!("{path}/{number}"), &[name], &[]).await;
         assert_eq!(lock.kind, LockKind::Lease);
     }
 }

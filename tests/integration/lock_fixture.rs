@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
+use harness::{Console, Fixture, HTTP, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::api::{LockBody, QueueBody};
-use zooscope_protocol::{Action, LockKind, Member, MemberState, Plan, SessionId};
+use zooscope_protocol::{Action, Lock, LockKind, Member, MemberState, Plan, SessionId};
 
 #[derive(Debug)]
 pub(crate) struct LockFixture {
@@ -88,22 +88,10 @@ impl LockFixture {
     }
 
     /// Waits until the lock has these holders and waiters, in this order.
-    pub(crate) async fn wait_for_order(&self, path: &str, holders: &[&str], waiters: &[&str]) -> LockBody {
-        eventually(&format!("{path} has holders {holders:?} and waiters {waiters:?}"), TIMEOUT, async || {
-            let lock = self.console().lock(path).await;
-            match lock {
-                Some(lock)
-                    if identities(&lock.lock.holders) == holders
-                        && identities(&lock.lock.waiters) == waiters =>
-                {
-                    Ok(lock)
-                }
-                other => Err(other.map(|lock| {
-                    (identities(&lock.lock.holders).join(", "), identities(&lock.lock.waiters).join(", "))
-                })),
-            }
-        })
-        .await
+    pub(crate) async fn wait_for_order(&self, path: &str, holders: &[&str], waiters: &[&str]) -> Lock {
+        let matches =
+            |lock: &Lock| identities(&lock.holders) == holders && identities(&lock.waiters) == waiters;
+        self.console().wait_for_lock(path, matches).await
     }
 
     pub(crate) async fn wait_for_depth(&self, path: &str, depth: u32, in_flight: Option<u32>) -> QueueBody {
@@ -197,7 +185,7 @@ impl LockFixture {
             path_to_session_ids: BTreeMap<String, Vec<i64>>,
         }
         let port = self.base.zookeeper.admin_port().expect("an AdminServer");
-        let answer = reqwest::get(format!("http://127.0.0.1:{port}/commands/watches_by_path")).await;
+        let answer = HTTP.get(format!("http://127.0.0.1:{port}/commands/watches_by_path")).send().await;
         let text = answer.expect("the AdminServer answers").text().await.expect("a body");
         let answer: Answer = serde_json::from_str(&text).expect("the watches by path");
         let session = |id: &i64| format!("0x{:016x}", id.cast_unsigned());

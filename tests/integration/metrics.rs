@@ -6,11 +6,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use harness::alert_receiver::AlertReceiver;
-use harness::console::encode_query;
 use harness::requirements::{find_program, or_skip, package_file};
 use harness::service::{Service, unused_port};
 use harness::zookeeper::{EPHEMERAL, kazoo_contender, options};
-use harness::{Fixture, TIMEOUT, eventually, zookeeper};
+use harness::{Fixture, HTTP, TIMEOUT, encode_query, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_demo::ClientLog;
 use zooscope_demo::workload::{self, Workload};
@@ -41,7 +40,7 @@ async fn busy_metrics() -> Option<String> {
     }
     let console = &fixture.console;
     let text = eventually("the wait is a finding", TIMEOUT, async || {
-        let text = console.send(reqwest::Client::new().get(console.url("/metrics"))).await.text;
+        let text = console.metrics().await;
         if text.contains("code=\"waiting_long\"") { Ok(text) } else { Err(text) }
     })
     .await;
@@ -155,7 +154,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
         let encoded = encode_query(&query.replace("$cluster", "test"));
         let url = format!("http://127.0.0.1:{port}/api/v1/query?query={encoded}");
         eventually(query, TIMEOUT, async || {
-            let answer: Value = reqwest::get(&url).await.unwrap().json().await.unwrap();
+            let answer: Value = HTTP.get(&url).send().await.unwrap().json().await.unwrap();
             if answer["data"]["result"][0].is_object() { Ok(()) } else { Err(answer) }
         })
         .await;

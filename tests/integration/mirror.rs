@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use harness::stream::StreamClient;
-use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
+use harness::{Console, Fixture, eventually, zookeeper};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::{ChildRange, Content, EventKind, View, ZnodePath};
@@ -113,9 +113,9 @@ async fn directory_of_100k_children_is_mirrored() {
     let view = View::Children(ChildRange { start: 99_990, ..ChildRange::first(path, 50) });
     let id = stream.subscribe(view).await;
     let window = |total: u32, rows: usize| move |content: &Content| matches!(content, Content::Children(list) if list.total == total && list.rows.len() == rows);
-    stream.wait_for(id, Duration::from_secs(5), "the last rows", window(100_000, 10)).await;
+    stream.wait_for(id, "the last rows", window(100_000, 10)).await;
     zookeeper::put(&client, "/huge/zzz", b"").await;
-    stream.wait_for(id, Duration::from_secs(5), "one more", window(100_001, 11)).await;
+    stream.wait_for(id, "one more", window(100_001, 11)).await;
 }
 
 #[tokio::test]
@@ -127,11 +127,11 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
     let path = ZnodePath::parse("/seen").unwrap();
     let id = stream.subscribe(View::Children(ChildRange::first(path, 100))).await;
     let shows = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
-    stream.wait_for(id, TIMEOUT, "the directory", shows(1)).await;
+    stream.wait_for(id, "the directory", shows(1)).await;
     let mut delays = Vec::new();
     for n in 0..20_u32 {
         zookeeper::put(&client, &format!("/seen/n{n:02}"), b"").await;
-        delays.push(stream.wait_for(id, TIMEOUT, "a new child", shows(n + 2)).await);
+        delays.push(stream.wait_for(id, "a new child", shows(n + 2)).await);
         tokio::time::sleep(Duration::from_millis(60)).await;
     }
     // Other tests may delay single changes.

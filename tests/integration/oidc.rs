@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use harness::console::Reply;
 use harness::idp::{AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, Idp, TokenSignature};
-use harness::{Console, TIMEOUT, User};
+use harness::{Console, Reply};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{LoginMethod, UserBody};
 use zooscope_protocol::auth::SignInError;
@@ -35,11 +34,7 @@ impl OidcFixture {
     }
 
     async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Reply {
-        let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build().unwrap();
-        let request = client.get(self.console.url(path));
-        self.console
-            .send(headers.iter().fold(request, |request, (name, value)| request.header(*name, *value)))
-            .await
+        self.console.send(self.console.with_headers(headers).root_request("GET", path)).await
     }
 
     /// Returns the request to the provider, and the cookie.
@@ -121,7 +116,7 @@ async fn provider_signs_in_its_users() {
             reply.text
         );
         let cookie = session_cookie(&reply).unwrap();
-        let user = User::with_headers(&fixture.console, &[("cookie", &cookie)]);
+        let user = fixture.console.with_cookie(&cookie);
         let session: UserBody = user.get_json("/session").await;
         assert_eq!(session.subject, format!("oidc:{}#sub-1", fixture.idp.issuer));
         assert_eq!((session.role, session.mode, session.approver), (Role::Admin, AuthMode::Oidc, true));
@@ -129,8 +124,7 @@ async fn provider_signs_in_its_users() {
     // Users are identified by issuer and subject, not by name.
     let other = fixture.sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-7")).await;
     let cookie = session_cookie(&other).unwrap();
-    let session: UserBody =
-        User::with_headers(&fixture.console, &[("cookie", &cookie)]).get_json("/session").await;
+    let session: UserBody = fixture.console.with_cookie(&cookie).get_json("/session").await;
     assert!(session.subject.ends_with("#sub-7"));
 }
 
@@ -273,12 +267,9 @@ async fn only_provider_signs_users_out() {
     let fixture = OidcFixture::start().await;
     let order = async |token: &str| {
         let form = format!("logout_token={token}");
-        let client = reqwest::Client::new();
-        let request = client.post(fixture.console.url("/oidc/backchannel"));
-        fixture
-            .console
-            .send(request.header("content-type", "application/x-www-form-urlencoded").body(form))
-            .await
+        let request = fixture.console.root_request("POST", "/oidc/backchannel");
+        let request = request.header("content-type", "application/x-www-form-urlencoded");
+        fixture.console.send(request.body(form)).await
     };
     let signed_in = async || {
         let reply = fixture.sign_in(TokenSignature::Rsa, |_| {}).await;
@@ -287,9 +278,7 @@ async fn only_provider_signs_users_out() {
     let (first, second) = (signed_in().await, signed_in().await);
     let other = fixture.sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-2")).await;
     let other = session_cookie(&other).unwrap();
-    let alive = async |cookie: &str| {
-        User::with_headers(&fixture.console, &[("cookie", cookie)]).get("/session").await.status == 200
-    };
+    let alive = async |cookie: &str| fixture.console.with_cookie(cookie).get("/session").await.status == 200;
     let valid = || fixture.idp.logout_claims("sub-1", "order-1");
     let now = zooscope::clock::now().0 / 1_000;
 
@@ -346,15 +335,13 @@ async fn only_provider_signs_users_out() {
     for text in ["", "x", "a.b.c", "....", &"a".repeat(3_000)] {
         assert!(order(text).await.status >= 400, "{text}");
     }
-    let client = reqwest::Client::new();
-    let without_token = client.post(fixture.console.url("/oidc/backchannel"));
+    let without_token = fixture.console.root_request("POST", "/oidc/backchannel");
     assert_eq!(fixture.console.send(without_token).await.status, 400);
     tokio::time::sleep(Duration::from_millis(1_100)).await;
 
-    let user = User::with_headers(&fixture.console, &[("cookie", &first)]);
+    let user = fixture.console.with_cookie(&first);
     let mut stream = user.stream(Codec::Json).await;
-    let id = stream.subscribe(View::Overview).await;
-    stream.wait_for(id, TIMEOUT, "the stream is active", |_| true).await;
+    stream.load(View::Overview).await;
     let token = fixture.idp.sign_logout_token(&valid(), TokenSignature::Rsa);
     let reply = order(&token).await;
     assert_eq!(reply.status, 200, "{}", reply.text);

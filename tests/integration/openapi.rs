@@ -5,7 +5,7 @@ use std::process::Command;
 use harness::requirements::{or_skip, package_file};
 use harness::user::token_config;
 use harness::wait::env_count;
-use harness::{User, write_private_file};
+use harness::write_private_file;
 use serde_json::json;
 
 use crate::auth::start_with_users;
@@ -25,9 +25,9 @@ async fn responses_match_openapi_document() {
     kazoo.create_client("b", "Lock", "/lock", json!({})).await;
     kazoo.queue_up(&client, "/lock", &["a", "b"]).await;
     create_items(&client, "/queue", "item", 3).await;
-    let bob = User::sign_in(&fixture.console, "bob").await;
+    let bob = fixture.console.sign_in("bob").await;
     let items = bob.wait_for_items("/queue", 3).await;
-    let audit_id = bob.execute_action(&dead_letter_action(&items[0])).await.audit_id;
+    let audit_id = bob.execute_action(&dead_letter_action(&items[0])).await.1.audit_id;
 
     // Random requests rarely name a real znode. With these examples, the successful responses are checked, too.
     let mut document: serde_json::Value = bob.get_json("/openapi.json").await;

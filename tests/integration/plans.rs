@@ -2,7 +2,7 @@
 
 use harness::console::CLUSTER;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential};
-use harness::{Console, Fixture, TIMEOUT, User, confirmation, eventually};
+use harness::{ApiClient, Console, Fixture, TIMEOUT, confirmation, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::action::{ExecutionResult, SessionTarget};
@@ -21,7 +21,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
     for _ in 0..4 {
         create_items(&client, "/ticket/queue", "item", 1).await;
     }
-    let [ann, eve] = User::sign_in_each(console, ["ann", "eve"]).await;
+    let [ann, eve] = console.sign_in_each(["ann", "eve"]).await;
     let items = ann.wait_for_items("/ticket/queue", 4).await;
 
     // Any difference in the identity is refused.
@@ -37,17 +37,17 @@ async fn plan_is_bound_to_user_and_executed_once() {
         let reply = ann.post(&format!("/clusters/{CLUSTER}/plans"), &changed).await;
         assert_eq!(reply.problem().code, RefusalCode::Changed, "{field}: {}", reply.text);
     }
-    let plan = ann.plan(&action).await.unwrap().plan;
+    let plan = ann.plan(&action).await.unwrap();
     let request = confirmation(&plan.confirm.expected, "ticket-1");
     for at in [0, plan.digest.len() / 2, plan.digest.len() - 1] {
         let mut digest = plan.digest.clone().into_bytes();
         digest[at] = if digest[at] == b'0' { b'1' } else { b'0' };
-        let reply = ann.execute(&String::from_utf8(digest).unwrap(), &request).await;
+        let reply = ann.post_execution(&String::from_utf8(digest).unwrap(), &request).await;
         assert_eq!(reply.problem().code, RefusalCode::UnknownPlan);
     }
-    assert_eq!(eve.execute(&plan.digest, &request).await.problem().code, RefusalCode::UnknownPlan);
+    assert_eq!(eve.post_execution(&plan.digest, &request).await.problem().code, RefusalCode::UnknownPlan);
     client.set_data(items[0].path.as_str(), b"item 0", None).await.unwrap();
-    let reply = ann.execute(&plan.digest, &request).await;
+    let reply = ann.post_execution(&plan.digest, &request).await;
     if reply.status == 200 {
         assert_eq!(reply.json::<ExecutionResult>().outcome, Outcome::Refused, "{}", reply.text);
     } else {
@@ -55,28 +55,27 @@ async fn plan_is_bound_to_user_and_executed_once() {
         assert!(matches!(code, RefusalCode::Changed | RefusalCode::PlanChanged), "{}", reply.text);
     }
 
-    let plan = ann.plan(&dead_letter_action(&items[1])).await.unwrap().plan;
-    let done: ExecutionResult = ann.execute_plan(&plan, "ticket-2").await.json();
+    let plan = ann.plan(&dead_letter_action(&items[1])).await.unwrap();
+    let done = ann.execute_plan(&plan, "ticket-2").await.unwrap();
     assert_eq!(done.outcome, Outcome::Done);
     // A repeated request returns the first outcome.
-    let again: ExecutionResult = ann.execute_plan(&plan, "ticket-2").await.json();
+    let again = ann.execute_plan(&plan, "ticket-2").await.unwrap();
     assert_eq!(again.audit_id, done.audit_id);
     // Idempotency keys of other users are unknown too.
-    assert_eq!(eve.execute_plan(&plan, "ticket-2").await.problem().code, RefusalCode::UnknownPlan);
-    assert_eq!(ann.execute_plan(&plan, "ticket-3").await.problem().code, RefusalCode::UnknownPlan);
+    assert_eq!(eve.execute_plan(&plan, "ticket-2").await.unwrap_err().code, RefusalCode::UnknownPlan);
+    assert_eq!(ann.execute_plan(&plan, "ticket-3").await.unwrap_err().code, RefusalCode::UnknownPlan);
 
     // Reloading the rules invalidates all plans.
     let items = ann.wait_for_items("/ticket/queue", 3).await;
-    let plan = ann.plan(&dead_letter_action(items.last().unwrap())).await.unwrap().plan;
+    let plan = ann.plan(&dead_letter_action(items.last().unwrap())).await.unwrap();
     let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/ticket/queue"}});
     let bulk = ann.plan_bulk(&bulk).await.unwrap();
-    let execute_bulk = async |user: &User<'_>, key: &str| {
-        let address = format!("/clusters/{CLUSTER}/bulk/{}/execute", bulk.digest);
-        user.post(&address, &confirmation(&bulk.confirm.expected, key)).await.problem().code
+    let execute_bulk = async |user: &ApiClient, key: &str| {
+        user.start_bulk(&bulk.digest, &confirmation(&bulk.confirm.expected, key)).await.unwrap_err().code
     };
     assert_eq!(execute_bulk(&eve, "bulk-1").await, RefusalCode::UnknownPlan);
     console.add_rules("[[policy]]\npath = '/ticket/**'\nrequire = { reason = true }\n").await;
-    assert_eq!(ann.execute_plan(&plan, "ticket-4").await.problem().code, RefusalCode::UnknownPlan);
+    assert_eq!(ann.execute_plan(&plan, "ticket-4").await.unwrap_err().code, RefusalCode::UnknownPlan);
     assert_eq!(execute_bulk(&ann, "bulk-2").await, RefusalCode::UnknownPlan);
 }
 
@@ -86,19 +85,19 @@ async fn concurrent_executions_run_plan_once() {
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/once/queue", "item", 1).await;
-    let bob = User::sign_in(console, "bob").await;
+    let bob = console.sign_in("bob").await;
     bob.wait_for_items("/once/queue", 1).await;
     let put = json!({"type": "put", "queue": "/once/queue", "data": "bmV3"});
-    let plan = bob.plan(&serde_json::from_value(put).unwrap()).await.unwrap().plan;
+    let plan = bob.plan(&serde_json::from_value(put).unwrap()).await.unwrap();
     // The first execution is paused.
     console.arm_failpoint("intent", 1);
     let second = async {
         console.wait_for_failpoint().await;
-        let reply = bob.execute_plan(&plan, "once-2").await;
+        let reply = bob.post_confirmation(&plan, "once-2").await;
         console.disarm_failpoint();
         reply
     };
-    let (first, second) = tokio::join!(bob.execute_plan(&plan, "once-1"), second);
+    let (first, second) = tokio::join!(bob.post_confirmation(&plan, "once-1"), second);
     assert_eq!(first.json::<ExecutionResult>().outcome, Outcome::Done);
     assert_eq!(second.problem().code, RefusalCode::UnknownPlan);
     bob.wait_for_items("/once/queue", 2).await;
@@ -110,13 +109,13 @@ async fn action_limit_covers_all_sessions_of_user() {
     let Some(fixture) = start_with_users("[limits]\nactions_per_minute = 3\n").await else { return };
     let console = &fixture.console;
     create_items(&fixture.client().await, "/pace/queue", "item", 6).await;
-    let items = User::sign_in(console, "ann").await.wait_for_items("/pace/queue", 6).await;
+    let items = console.sign_in("ann").await.wait_for_items("/pace/queue", 6).await;
     let mut codes = Vec::new();
     for (number, item) in items.iter().enumerate().take(5) {
         // Every action uses a new session.
-        let ann = User::sign_in(console, "ann").await;
-        let plan = ann.plan(&dead_letter_action(item)).await.unwrap().plan;
-        let reply = ann.execute_plan(&plan, &format!("pace-{number}")).await;
+        let ann = console.sign_in("ann").await;
+        let plan = ann.plan(&dead_letter_action(item)).await.unwrap();
+        let reply = ann.post_confirmation(&plan, &format!("pace-{number}")).await;
         codes.push(if reply.status == 200 { None } else { Some(reply.problem().code) });
     }
     assert_eq!(codes, [None, None, None, Some(RefusalCode::TooMany), Some(RefusalCode::TooMany)]);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use harness::{ObjectState, Peer, TIMEOUT, User, confirmation, eventually, zookeeper};
+use harness::{ApiClient, ObjectState, Peer, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::action::{ExecutionResult, Restore};
 use zooscope_protocol::api::{
-    ApprovalBody, ApprovalRequired, ApprovalState, AuditPage, ExecuteRequest, LockBody, PermissionsBody,
+    ApprovalBody, ApprovalRequired, ApprovalState, AuditPage, ExecuteRequest, PermissionsBody, PlanBody,
     UserBody,
 };
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
@@ -16,21 +16,19 @@ use crate::lock_fixture::release_action;
 use crate::queue_fixture::{child_names, create_items, dead_letter_action};
 
 /// Acquires a lock, and returns the action that releases it by force.
-async fn hold_lock(kazoo: &Peer, user: &User<'_>, path: &str) -> Action {
+async fn hold_lock(kazoo: &Peer, user: &ApiClient, path: &str) -> Action {
     let name = path.replace('/', "-");
     kazoo.create_client(&name, "Lock", path, json!({})).await;
     kazoo.hold(&name).await;
-    eventually(&format!("{path} is held"), TIMEOUT, async || {
-        let reply = user.get(&format!("/clusters/test/locks/at?path={path}")).await;
-        let lock = (reply.status == 200).then(|| reply.json::<LockBody>().lock);
-        let holder = lock.and_then(|lock| lock.holders.into_iter().next());
-        holder.map(|holder| release_action(&holder)).ok_or(reply.text)
-    })
-    .await
+    release_action(&user.wait_for_holder(path).await)
 }
 
-async fn execution_error(who: &User<'_>, plan: &Plan, body: &ExecuteRequest) -> RefusalCode {
-    who.execute(&plan.digest, body).await.problem().code
+async fn plan_with_requirements(user: &ApiClient, action: &Action) -> PlanBody {
+    user.post("/clusters/test/plans", action).await.result().unwrap()
+}
+
+async fn execution_error(who: &ApiClient, plan: &Plan, body: &ExecuteRequest) -> RefusalCode {
+    who.post_execution(&plan.digest, body).await.problem().code
 }
 
 #[tokio::test]
@@ -40,7 +38,7 @@ async fn created_parent_directories_need_permission() {
                  [[dead_letter]]\nqueue = '/made/free'\nto = '/open/in/letters'\n";
     let Some(fixture) = start_with_users(rules).await else { return };
     let client = fixture.client().await;
-    let ann = User::sign_in(&fixture.console, "ann").await;
+    let ann = fixture.console.sign_in("ann").await;
     let dead_letter = async |queue: &str| {
         create_items(&client, queue, "item", 3).await;
         dead_letter_action(&ann.wait_for_items(queue, 3).await[0])
@@ -52,7 +50,7 @@ async fn created_parent_directories_need_permission() {
     assert_eq!(child_names(&client, "/open/in/letters").await.len(), 1);
     // Existing directories need no permission.
     zookeeper::put(&client, "/closed/in", b"").await;
-    eventually("the plan is allowed", TIMEOUT, async || ann.plan(&denied).await).await;
+    ann.wait_for_plan(&denied).await;
 }
 
 #[tokio::test]
@@ -63,7 +61,7 @@ async fn policy_rules_restrict_actions_by_path() {
     let Some(fixture) = start_with_users(rules).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let console = &fixture.console;
-    let [vic, ann, bob] = User::sign_in_each(console, ["vic", "ann", "bob"]).await;
+    let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let free = hold_lock(&kazoo, &bob, "/free/lock").await;
     let pay = hold_lock(&kazoo, &bob, "/pay/lock").await;
     let fixed = hold_lock(&kazoo, &bob, "/fixed/lock").await;
@@ -85,7 +83,7 @@ async fn policy_rules_restrict_actions_by_path() {
         assert_eq!((release.allowed, release.because.is_none()), (allowed, allowed), "{path}");
     }
     // A plan belongs to the user who reviewed it.
-    let plan = bob.plan(&pay).await.unwrap();
+    let plan = plan_with_requirements(&bob, &pay).await;
     assert_eq!(plan.requirements.tickets, ["INC-*"]);
     let body = confirmation(&plan.plan.confirm.expected, "pay-1");
     assert_eq!(execution_error(&ann, &plan.plan, &body).await, RefusalCode::UnknownPlan);
@@ -94,7 +92,7 @@ async fn policy_rules_restrict_actions_by_path() {
     let other = ExecuteRequest { ticket: Some("CHG-1".into()), ..body.clone() };
     assert_eq!(execution_error(&bob, &plan.plan, &other).await, RefusalCode::NoTicket);
     let with_ticket = ExecuteRequest { ticket: Some("INC-7".into()), ..body };
-    let executed: ExecutionResult = bob.execute(&plan.plan.digest, &with_ticket).await.json();
+    let executed = bob.execute(&plan.plan.digest, &with_ticket).await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{executed:?}");
 
     let audit: Value = bob.get_json("/audit").await;
@@ -125,12 +123,12 @@ async fn policy_rules_restrict_actions_by_path() {
     let first = hold_lock(&kazoo, &bob, "/slow/one").await;
     let second = hold_lock(&kazoo, &bob, "/slow/two").await;
     ann.execute_action(&first).await;
-    let plan = ann.plan(&second).await.unwrap().plan;
-    assert_eq!(ann.execute_plan(&plan, "slow-2").await.problem().code, RefusalCode::TooMany);
+    let plan = ann.plan(&second).await.unwrap();
+    assert_eq!(ann.execute_plan(&plan, "slow-2").await.unwrap_err().code, RefusalCode::TooMany);
     // The limit applies to the user, not to the session.
-    let again = User::sign_in(console, "ann").await;
-    assert_eq!(again.execute_plan(&plan, "slow-3").await.problem().code, RefusalCode::TooMany);
-    assert_eq!(bob.execute_plan(&plan, "slow-4").await.problem().code, RefusalCode::UnknownPlan);
+    let again = console.sign_in("ann").await;
+    assert_eq!(again.execute_plan(&plan, "slow-3").await.unwrap_err().code, RefusalCode::TooMany);
+    assert_eq!(bob.execute_plan(&plan, "slow-4").await.unwrap_err().code, RefusalCode::UnknownPlan);
     // Other users have a limit of their own.
     bob.execute_action(&second).await;
 }
@@ -141,21 +139,21 @@ async fn approved_action_is_executed_once() {
     let Some(fixture) = start_with_users(rules).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let console = &fixture.console;
-    let [vic, ann, bob, eve] = User::sign_in_each(console, ["vic", "ann", "bob", "eve"]).await;
+    let [vic, ann, bob, eve] = console.sign_in_each(["vic", "ann", "bob", "eve"]).await;
     let action = hold_lock(&kazoo, &ann, "/two/lock").await;
-    let plan = ann.plan(&action).await.unwrap();
+    let plan = plan_with_requirements(&ann, &action).await;
     assert_eq!(plan.requirements.approvals, 1);
     let plan = plan.plan;
     let body = confirmation(&plan.confirm.expected, "two-1");
     let ask = async || {
-        let reply = ann.execute(&plan.digest, &body).await;
+        let reply = ann.post_execution(&plan.digest, &body).await;
         assert_eq!(reply.status, 202, "{}", reply.text);
         reply.json::<ApprovalRequired>().approval
     };
     let approval = ask().await;
     assert_eq!(ask().await.id, approval.id, "the request is not repeated");
     assert_eq!((approval.requested_by.as_str(), approval.state), ("ann", ApprovalState::Waiting));
-    let list = async |who: &User<'_>| who.get_json::<Vec<ApprovalBody>>("/approvals").await.len();
+    let list = async |who: &ApiClient| who.get_json::<Vec<ApprovalBody>>("/approvals").await.len();
     assert_eq!([list(&vic).await, list(&ann).await, list(&bob).await, list(&eve).await], [0, 1, 1, 1]);
 
     let decide = json!({"digest": plan.digest, "reason": "seen"});
@@ -172,21 +170,28 @@ async fn approved_action_is_executed_once() {
     // The approval is valid for this reason and user only.
     let reason =
         ExecuteRequest { reason: "something else".into(), idempotency_key: "two-2".into(), ..body.clone() };
-    assert_eq!(ann.execute(&plan.digest, &reason).await.status, 202);
+    assert_eq!(ann.post_execution(&plan.digest, &reason).await.status, 202);
     let by_bob = ExecuteRequest { idempotency_key: "two-3".into(), ..body.clone() };
-    assert_eq!(bob.execute(&plan.digest, &by_bob).await.status, 404, "he has not reviewed a plan");
-    assert_eq!(bob.plan(&action).await.unwrap().plan.digest, plan.digest);
-    assert_eq!(bob.execute(&plan.digest, &by_bob).await.status, 202, "administrators need an approval too");
+    assert_eq!(bob.post_execution(&plan.digest, &by_bob).await.status, 404, "he has not reviewed a plan");
+    assert_eq!(bob.plan(&action).await.unwrap().digest, plan.digest);
+    assert_eq!(
+        bob.post_execution(&plan.digest, &by_bob).await.status,
+        202,
+        "administrators need an approval too"
+    );
 
-    let reply = ann.execute(&plan.digest, &body).await;
+    let reply = ann.post_execution(&plan.digest, &body).await;
     let executed: ExecutionResult = reply.json();
     assert_eq!(executed.outcome, Outcome::Done, "{}", reply.text);
     let old_holder = kazoo.report().await.get("-two-lock").unwrap().clone();
     assert_eq!(old_holder.holds, Some(true), "the old holder is not notified");
     // A repeated request returns the first outcome.
-    assert_eq!(ann.execute(&plan.digest, &body).await.json::<ExecutionResult>().audit_id, executed.audit_id);
+    assert_eq!(
+        ann.post_execution(&plan.digest, &body).await.json::<ExecutionResult>().audit_id,
+        executed.audit_id
+    );
     let again = ExecuteRequest { idempotency_key: "two-4".into(), ..body };
-    let gone = ann.execute(&plan.digest, &again).await;
+    let gone = ann.post_execution(&plan.digest, &again).await;
     assert_ne!(gone.status, 200, "{}", gone.text);
     let audit: Value = bob.get_json("/audit?limit=100").await;
     let text = audit.to_string();
@@ -198,12 +203,12 @@ async fn changed_action_is_not_approved_or_executed() {
     let rules = "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
     let Some(fixture) = start_with_users(rules).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
-    let [ann, bob] = User::sign_in_each(&fixture.console, ["ann", "bob"]).await;
+    let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
     let wait = async |path: &str, key: &str| {
         let action = hold_lock(&kazoo, &ann, path).await;
-        let plan = ann.plan(&action).await.unwrap().plan;
+        let plan = ann.plan(&action).await.unwrap();
         let body = confirmation(&plan.confirm.expected, key);
-        let waiting: ApprovalRequired = ann.execute(&plan.digest, &body).await.json();
+        let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
         (plan, body, waiting.approval.id)
     };
     let (plan, body, id) = wait("/two/rejected", "r-1").await;
@@ -216,54 +221,43 @@ async fn changed_action_is_not_approved_or_executed() {
     assert_eq!(bob.post(&format!("/approvals/{id}/approve"), &decide).await.status, 200);
     kazoo.release("-two-drifts").await.unwrap();
     kazoo.wait_for_state("-two-drifts", ObjectState::Idle).await;
-    eventually("the mirror shows the change", TIMEOUT, async || {
-        let approvals: Vec<ApprovalBody> = ann.get_json("/approvals").await;
-        let own = approvals.into_iter().find(|approval| approval.id == id).unwrap();
-        if own.changed { Ok(()) } else { Err(own) }
-    })
-    .await;
-    let reply = ann.execute(&plan.digest, &body).await;
+    wait_until_changed(&ann, &id).await;
+    let reply = ann.post_execution(&plan.digest, &body).await;
     assert_ne!(reply.status, 200, "{}", reply.text);
 
     let (plan, _, id) = wait("/two/gone", "g-1").await;
     kazoo.release("-two-gone").await.unwrap();
     kazoo.wait_for_state("-two-gone", ObjectState::Idle).await;
-    eventually("it cannot be approved any more", TIMEOUT, async || {
-        let decide = json!({"digest": plan.digest, "reason": "yes"});
-        let approvals: Vec<ApprovalBody> = bob.get_json("/approvals").await;
-        if !approvals.iter().any(|approval| approval.id == id && approval.changed) {
-            return Err("not yet".to_owned());
-        }
-        let reply = bob.post(&format!("/approvals/{id}/approve"), &decide).await;
-        assert_eq!(reply.problem().code, RefusalCode::Changed);
-        Ok(())
-    })
-    .await;
+    wait_until_changed(&bob, &id).await;
+    let decide = json!({"digest": plan.digest, "reason": "yes"});
+    let reply = bob.post(&format!("/approvals/{id}/approve"), &decide).await;
+    assert_eq!(reply.problem().code, RefusalCode::Changed);
+}
+
+async fn wait_until_changed(user: &ApiClient, approval_id: &str) {
+    let is_changed = |approval: &ApprovalBody| approval.id == approval_id && approval.changed;
+    user.wait_for_json("/approvals", |approvals: &Vec<ApprovalBody>| approvals.iter().any(is_changed)).await;
 }
 
 #[tokio::test]
 async fn freeze_survives_restart() {
     let Some(mut fixture) = start_with_users("").await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
-    let action = {
-        let ann = User::sign_in(&fixture.console, "ann").await;
-        let action = hold_lock(&kazoo, &ann, "/cold/lock").await;
-        let plan = ann.plan(&action).await.unwrap().plan;
-        let frozen = ann.post("/freeze", &json!({"on": true, "reason": "an incident"})).await;
-        assert_eq!(frozen.status, 200, "{}", frozen.text);
-        assert!(frozen.json::<UserBody>().frozen.unwrap().contains("an incident"));
-        assert_eq!(ann.execute_plan(&plan, "cold-1").await.problem().code, RefusalCode::Frozen);
-        assert_eq!(ann.plan(&action).await.unwrap_err().code, RefusalCode::Frozen);
-        let unfreeze = ann.post("/freeze", &json!({"on": false, "reason": "it is over"})).await;
-        assert_eq!(unfreeze.problem().code, RefusalCode::Forbidden, "only administrators unfreeze");
-        action
-    };
-    fixture.console.kill();
+    let ann = fixture.console.sign_in("ann").await;
+    let action = hold_lock(&kazoo, &ann, "/cold/lock").await;
+    let plan = ann.plan(&action).await.unwrap();
+    let frozen = ann.post("/freeze", &json!({"on": true, "reason": "an incident"})).await;
+    assert_eq!(frozen.status, 200, "{}", frozen.text);
+    assert!(frozen.json::<UserBody>().frozen.unwrap().contains("an incident"));
+    assert_eq!(ann.execute_plan(&plan, "cold-1").await.unwrap_err().code, RefusalCode::Frozen);
+    assert_eq!(ann.plan(&action).await.unwrap_err().code, RefusalCode::Frozen);
+    let unfreeze = ann.post("/freeze", &json!({"on": false, "reason": "it is over"})).await;
+    assert_eq!(unfreeze.problem().code, RefusalCode::Forbidden, "only administrators unfreeze");
     fixture.console.restart().await;
-    let bob = User::sign_in(&fixture.console, "bob").await;
+    let bob = fixture.console.sign_in("bob").await;
     assert_eq!(bob.plan(&action).await.unwrap_err().code, RefusalCode::Frozen);
     assert_eq!(bob.post("/freeze", &json!({"on": false, "reason": "it is over"})).await.status, 200);
-    eventually("actions are allowed again", TIMEOUT, async || bob.plan(&action).await).await;
+    bob.wait_for_plan(&action).await;
     bob.execute_action(&action).await;
 }
 
@@ -272,17 +266,17 @@ async fn old_sign_in_requires_step_up() {
     let rules = "[[policy]]\npath = '/up/**'\nrequire = { step_up = '10s' }\n";
     let Some(fixture) = start_with_users(rules).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
-    let ann = User::sign_in(&fixture.console, "ann").await;
+    let ann = fixture.console.sign_in("ann").await;
     let action = hold_lock(&kazoo, &ann, "/up/lock").await;
-    let plan = ann.plan(&action).await.unwrap();
+    let plan = plan_with_requirements(&ann, &action).await;
     assert_eq!(plan.requirements.step_up_ms, Some(10_000));
     tokio::time::sleep(Duration::from_secs(11)).await;
     let body = confirmation(&plan.plan.confirm.expected, "up-1");
     assert_eq!(execution_error(&ann, &plan.plan, &body).await, RefusalCode::StepUp);
     let proved = ann.post("/session/step-up", &json!({"password": harness::user::PASSWORD})).await;
     let cookie = harness::user::session_cookie(&proved).unwrap();
-    let ann = User::with_headers(&fixture.console, &[("cookie", cookie)]);
-    let executed: ExecutionResult = ann.execute(&plan.plan.digest, &body).await.json();
+    let ann = fixture.console.with_cookie(cookie);
+    let executed = ann.execute(&plan.plan.digest, &body).await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done);
 }
 
@@ -294,23 +288,23 @@ async fn restore_can_require_approval() {
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/two/queue", "item", 2).await;
-    let [ann, eve] = User::sign_in_each(console, ["ann", "eve"]).await;
+    let [ann, eve] = console.sign_in_each(["ann", "eve"]).await;
     let items = ann.wait_for_items("/two/queue", 2).await;
-    let deleted = ann.execute_action(&Action::Delete(Target::from(&items[0]))).await;
+    let (_, deleted) = ann.execute_action(&Action::Delete(Target::from(&items[0]))).await;
 
     // The policy for these paths allows it, although `restore` itself names no path.
     let restore = Action::Restore(Restore { audit_id: deleted.audit_id });
-    let plan = ann.plan(&restore).await.unwrap().plan;
+    let plan = ann.plan(&restore).await.unwrap();
     let body = confirmation(&plan.confirm.expected, "back");
-    let waiting: ApprovalRequired = ann.execute(&plan.digest, &body).await.json();
+    let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
     let approvals: Vec<ApprovalBody> = eve.get_json("/approvals").await;
     assert!(!approvals[0].changed, "{approvals:?}");
     let decide = json!({"digest": plan.digest, "reason": "seen"});
     let reply = eve.post(&format!("/approvals/{}/approve", waiting.approval.id), &decide).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
-    let restored: ExecutionResult = ann.execute(&plan.digest, &body).await.json();
+    let restored = ann.execute(&plan.digest, &body).await.unwrap();
     assert_eq!(restored.outcome, Outcome::Done, "{:?}", restored.refusal);
-    let audit: Value = User::sign_in(console, "bob").await.get_json("/audit?limit=100").await;
+    let audit: Value = console.sign_in("bob").await.get_json("/audit?limit=100").await;
     assert!(audit.to_string().contains("approved by eve"), "{audit}");
 }
 
@@ -320,7 +314,7 @@ async fn denial_applies_to_actions_without_path() {
         "[[policy]]\npath = '/**'\ndeny = { operator = ['freeze', 'approve'], admin = ['read_audit'] }\n";
     let Some(fixture) = start_with_users(rules).await else { return };
     let console = &fixture.console;
-    let [eve, bob] = User::sign_in_each(console, ["eve", "bob"]).await;
+    let [eve, bob] = console.sign_in_each(["eve", "bob"]).await;
     let freeze = json!({"on": true, "reason": "an incident"});
     assert_eq!(eve.post("/freeze", &freeze).await.problem().code, RefusalCode::Forbidden);
     let decide = json!({"digest": "none", "reason": "seen"});

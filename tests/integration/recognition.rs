@@ -3,7 +3,7 @@
 use harness::{Fixture, ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acls, LockClient, LockOptions, LockPrefix};
-use zooscope_protocol::{Confidence, LockKind};
+use zooscope_protocol::{Confidence, LockKind, Member};
 
 use crate::lock_fixture::matching_lock;
 
@@ -52,13 +52,7 @@ async fn zookeeper_client_lock_is_recognised() {
         let second = second.clone();
         async move { second.lock(prefix(), b"two", options()).await.map(LockClient::into_owned) }
     });
-    let both = eventually("holder and waiter are shown", TIMEOUT, async || {
-        match fixture.console.lock("/z/lock").await {
-            Some(lock) if lock.lock.blocked == 1 => Ok(lock.lock),
-            other => Err(other),
-        }
-    })
-    .await;
+    let both = fixture.console.wait_for_lock("/z/lock", |lock| lock.blocked == 1).await;
     assert!(both.recipe.0.contains(&"zookeeper-client.Lock".to_owned()), "{}", both.recipe);
     assert_eq!(both.holders[0].path.as_str(), held.lock_path());
     assert_eq!(both.holders[0].session.unwrap().to_string(), zookeeper::session_id(&first));
@@ -66,11 +60,6 @@ async fn zookeeper_client_lock_is_recognised() {
     assert_eq!(both.waiters[0].session.unwrap().to_string(), zookeeper::session_id(&second));
     drop(held);
     let acquired = waiting.await.unwrap().unwrap();
-    eventually("the second client holds the lock", TIMEOUT, async || {
-        let lock = fixture.console.lock("/z/lock").await;
-        let holder = lock.as_ref().and_then(|lock| lock.lock.holders.first());
-        let holds = holder.is_some_and(|holder| holder.path.as_str() == acquired.lock_path());
-        if holds { Ok(()) } else { Err(lock) }
-    })
-    .await;
+    let is_second = |holder: &Member| holder.path.as_str() == acquired.lock_path();
+    fixture.console.wait_for_lock("/z/lock", |lock| lock.holders.first().is_some_and(is_second)).await;
 }

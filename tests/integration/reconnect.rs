@@ -118,7 +118,7 @@ async fn new_session_streams_only_differences() {
     let path = ZnodePath::parse("/kept").unwrap();
     let id = stream.subscribe(View::Children(ChildRange::first(path, 1_000))).await;
     let shows = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
-    stream.wait_for(id, Duration::from_secs(5), "all children", shows(500)).await;
+    stream.wait_for(id, "all children", shows(500)).await;
     let counts = stream.counts;
 
     proxy.cut();
@@ -131,7 +131,7 @@ async fn new_session_streams_only_differences() {
     proxy.heal();
     let after = console.wait_until_live(Duration::from_secs(20)).await;
     assert_ne!(before.info.session, after.info.session, "the session id has changed");
-    stream.wait_for(id, Duration::from_secs(5), "the differences", shows(501)).await;
+    stream.wait_for(id, "the differences", shows(501)).await;
     assert_eq!(stream.counts.snapshots, counts.snapshots, "no snapshot is sent again");
     let bytes = stream.counts.bytes - counts.bytes;
     assert!(bytes < 4_000, "{bytes} bytes for three changes");
@@ -202,5 +202,5 @@ async fn invalid_reply_length_ends_session() {
     }
     zookeeper::put(&client, "/sound/after", b"x").await;
     assert_matches_tree(&console, &client, "/sound", Duration::from_secs(10)).await;
-    assert!(!console.log().contains("panicked"), "{}", console.log());
+    console.assert_no_panic();
 }

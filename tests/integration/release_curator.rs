@@ -84,11 +84,7 @@ async fn evict_releases_multi_lock_at_all_paths() {
     }
     peer.start_acquiring(&names[1]).await;
     zookeeper::wait_for_children(&observer, paths[0], 2).await;
-    eventually("the waiter is shown", TIMEOUT, async || match fixture.console().lock(paths[0]).await {
-        Some(lock) if lock.lock.blocked == 1 => Ok(()),
-        other => Err(other.map(|lock| lock.lock.blocked)),
-    })
-    .await;
+    fixture.console().wait_for_lock(paths[0], |lock| lock.blocked == 1).await;
     let session = fixture.console().wait_for_holder(paths[0]).await.session.unwrap();
     let (plan, _) = fixture.console().execute_action(&Action::Evict(SessionTarget { session })).await;
     let codes = clause_codes(&plan);

@@ -1,6 +1,6 @@
 //! Forced releases with kazoo.
 
-use harness::{ObjectState, TIMEOUT, eventually, zookeeper};
+use harness::{ObjectState, zookeeper};
 use serde_json::json;
 use zooscope_protocol::{Confidence, LockKind, RefusalCode};
 
@@ -72,7 +72,7 @@ async fn released_lease_passes_to_next_request() {
         for name in &names[..2] {
             peer.start_acquiring(name).await;
         }
-        let lock = fixture.wait_for_order(place, &[&names[0]], &[]).await.lock;
+        let lock = fixture.wait_for_order(place, &[&names[0]], &[]).await;
         let (plan, _) = fixture.console().execute_action(&release_action(&lock.holders[0])).await;
         assert_eq!(clause_codes(&plan), ["old_holder_not_told", "persistent_holder", "nobody_waits"]);
         assert_eq!(Some(plan.confirm.expected.as_str()), place.rsplit('/').next());
@@ -95,7 +95,7 @@ async fn orphaned_persistent_lock_is_released() {
     }
     peer.hold("freed-persistent").await;
     peer.start_acquiring("freed-heir").await;
-    let lock = fixture.wait_for_order(path, &["freed-persistent"], &["freed-heir"]).await.lock;
+    let lock = fixture.wait_for_order(path, &["freed-persistent"], &["freed-heir"]).await;
     peer.command(json!({"do": "end", "client": "freed-persistent"})).await;
     let (plan, _) = fixture.console().execute_action(&release_action(&lock.holders[0])).await;
     assert!(clause_codes(&plan).contains(&"persistent_holder"));
@@ -118,7 +118,7 @@ async fn orphaned_semaphore_lease_is_released() {
         peer.start_acquiring(name).await;
         zookeeper::wait_for_children(&observer, "/freed/persistent-semaphore-__lock__", ahead + 1).await;
     }
-    let lock = fixture.wait_for_order(path, &["m0", "m1"], &["m2", "m3", "m4"]).await.lock;
+    let lock = fixture.wait_for_order(path, &["m0", "m1"], &["m2", "m3", "m4"]).await;
     assert_eq!(
         (lock.kind, lock.confidence, lock.capacity),
         (LockKind::Semaphore, Confidence::Certain, Some(2))
@@ -130,7 +130,7 @@ async fn orphaned_semaphore_lease_is_released() {
     // Leases of killed clients stay.
     drop(killed);
     fixture.hand_over("m1", &["m2"]).await;
-    let lock = fixture.wait_for_order(path, &["m0", "m2"], &["m3", "m4"]).await.lock;
+    let lock = fixture.wait_for_order(path, &["m0", "m2"], &["m3", "m4"]).await;
     let lease = &lock.holders[0];
     assert_eq!(lease.session, None);
     let (plan, _) = fixture.console().execute_action(&release_action(lease)).await;
@@ -165,13 +165,7 @@ async fn evict_releases_all_locks_of_session() {
     }
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     for path in &paths {
-        eventually(&format!("one client waits at {path}"), TIMEOUT, async || {
-            match fixture.console().lock(path).await {
-                Some(lock) if lock.lock.blocked == 1 => Ok(()),
-                other => Err(other.map(|lock| lock.lock.blocked)),
-            }
-        })
-        .await;
+        fixture.console().wait_for_lock(path, |lock| lock.blocked == 1).await;
     }
     let plan = fixture.evict(&paths, "hoarder/evicted/Lock").await;
     assert_eq!((plan.deleted_znodes().count(), plan.excluded.len()), (4, 0));

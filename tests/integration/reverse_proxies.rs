@@ -7,7 +7,7 @@ use harness::reverse_proxy::{example, start_nginx};
 use harness::service::{Service, unused_port};
 use harness::tls_server::CertificateAuthority;
 use harness::user::{PASSWORD, users_config};
-use harness::{Console, write_private_file};
+use harness::{Console, encode_query, write_private_file};
 use reqwest::{RequestBuilder, Response};
 use serde_json::{Value, json};
 use zooscope_protocol::Role;
@@ -40,11 +40,8 @@ impl Site {
             ("/etc/zooscope/tls.key", files.key.display().to_string()),
         ];
         let root = reqwest::Certificate::from_pem(&std::fs::read(authority.file()).unwrap()).unwrap();
-        let http = reqwest::Client::builder()
-            .tls_certs_only([root])
-            .no_proxy()
-            .resolve(HOST, ([127, 0, 0, 1], port).into());
-        let http = http.redirect(reqwest::redirect::Policy::none()).build().unwrap();
+        let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).no_proxy();
+        let http = http.tls_certs_only([root]).resolve(HOST, ([127, 0, 0, 1], port).into()).build().unwrap();
         Self {
             port,
             origin,
@@ -89,14 +86,8 @@ impl Site {
     }
 
     async fn assert_operator_can_work(&mut self) {
-        assert!(
-            self.send(self.get("/zooscope/"))
-                .await
-                .text()
-                .await
-                .unwrap()
-                .contains("\"/zooscope/assets/site-")
-        );
+        let page = self.send(self.get("/zooscope/")).await.text().await.unwrap();
+        assert!(page.contains("\"/zooscope/assets/site-"));
         let freeze = self.post("/zooscope/api/v1/freeze", &json!({"on": true, "reason": "a test"}));
         let user: Value =
             self.send(freeze.header("x-forwarded-groups", "zookeeper-admins")).await.json().await.unwrap();
@@ -165,7 +156,7 @@ async fn oauth2_proxy_example_works() {
     let mut claims = idp.claims(&request, "ann", &["staff", "sre"]);
     claims["email"] = "ann@example.com".into();
     let code = idp.issue_code(&request, Some(&claims), TokenSignature::Rsa);
-    let state = harness::console::encode_query(request.get("state"));
+    let state = encode_query(request.get("state"));
     let response = site.send(site.get(&format!("/oauth2/callback?code={code}&state={state}"))).await;
     assert!(
         response.headers().get("location").is_some_and(|location| location == page),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness::transaction_log::write_counts;
-use harness::{Console, Fixture, TIMEOUT, User, eventually, zookeeper};
+use harness::{ApiClient, Fixture, TIMEOUT, zookeeper};
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 use zooscope_protocol::{RefusalCode, Role, Target};
@@ -120,11 +120,6 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
     ])
 }
 
-pub(crate) fn mutating_routes() -> Vec<(String, String, Value)> {
-    let rows = access_table().into_iter().filter(|((method, _), _)| *method != "GET");
-    rows.map(|((method, path), (_, body))| (method.to_owned(), path.to_owned(), body)).collect()
-}
-
 /// Fills in the placeholders.
 pub(crate) fn example_url(path: &str) -> String {
     let path = path.replace("{cluster}", "test").replace("{digest}", "no-such-digest");
@@ -138,18 +133,9 @@ pub(crate) fn example_url(path: &str) -> String {
     format!("{path}{query}")
 }
 
-async fn request(
-    console: &Console,
-    user: &User<'_>,
-    method: &str,
-    path: &str,
-    body: &Value,
-) -> (u16, Option<RefusalCode>) {
-    let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).build().unwrap();
-    let headers: HeaderMap =
-        if method == "GET" || method == "HEAD" { HeaderMap::new() } else { console.site_headers() };
-    let request = client.request(method.parse().unwrap(), console.url(&example_url(path))).headers(headers);
-    let request = user.headers().iter().fold(request, |request, (name, value)| request.header(name, value));
+async fn request(user: &ApiClient, method: &str, path: &str, body: &Value) -> (u16, Option<RefusalCode>) {
+    let headers = if method == "GET" || method == "HEAD" { HeaderMap::new() } else { user.site_headers() };
+    let request = user.root_request(method, &example_url(path)).headers(headers);
     let request = if body.is_null() { request } else { request.json(body) };
     let response = request.send().await.unwrap();
     let status = response.status().as_u16();
@@ -169,8 +155,8 @@ async fn routes_enforce_roles() {
         routes.iter().map(|(method, path)| (method.as_str(), path.as_str())).collect();
     let in_table: BTreeSet<_> = table.keys().copied().collect();
     assert_eq!(in_router, in_table, "the table lists all routes");
-    let nobody = User::with_headers(console, &[]);
-    let [vic, ann, bob] = User::sign_in_each(console, ["vic", "ann", "bob"]).await;
+    let nobody = console.with_headers(&[]);
+    let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let everybody = [
         (RequiredAccess::Public, &nobody),
         (RequiredAccess::Role(Role::Viewer), &vic),
@@ -182,7 +168,7 @@ async fn routes_enforce_roles() {
             continue;
         }
         for (role, user) in everybody {
-            let (status, code) = request(console, user, method, path, body).await;
+            let (status, code) = request(user, method, path, body).await;
             let is_protected = matches!(
                 (role, status, code),
                 (RequiredAccess::Public, 401, Some(RefusalCode::NotSignedIn))
@@ -195,13 +181,13 @@ async fn routes_enforce_roles() {
                 assert_eq!(bob.post("/freeze", &unfreeze).await.status, 200);
             }
         }
-        let (status, _) = request(console, &bob, "PATCH", path, &json!({})).await;
+        let (status, _) = request(&bob, "PATCH", path, &json!({})).await;
         assert_eq!(status, 405, "PATCH {path}");
     }
     // Anonymous callers cannot find out which URLs exist.
-    let (status, code) = request(console, &nobody, "GET", "/api/v1/no/such/address", &Value::Null).await;
+    let (status, code) = request(&nobody, "GET", "/api/v1/no/such/address", &Value::Null).await;
     assert_eq!((status, code), (401, Some(RefusalCode::NotSignedIn)));
-    let (status, code) = request(console, &bob, "GET", "/api/v1/no/such/address", &Value::Null).await;
+    let (status, code) = request(&bob, "GET", "/api/v1/no/such/address", &Value::Null).await;
     assert_eq!((status, code), (404, Some(RefusalCode::NotFound)));
 }
 
@@ -210,13 +196,13 @@ async fn get_requests_change_nothing() {
     let Some(fixture) = start_with_users("").await else { return };
     let console = &fixture.console;
     let client = fixture.client().await;
-    let bob = User::sign_in(console, "bob").await;
+    let bob = console.sign_in("bob").await;
     let before = zookeeper::walk(&client, "/").await;
     let audit: Value = bob.get_json("/audit?limit=1000").await;
     // Exports of znodes are in the audit log.
     for (method, path) in routes().into_iter().filter(|(_, path)| !path.ends_with("{cluster}/export")) {
         for looks in ["GET", "HEAD"] {
-            let (status, _) = request(console, &bob, looks, &path, &Value::Null).await;
+            let (status, _) = request(&bob, looks, &path, &Value::Null).await;
             let expected = if method == "GET" {
                 status != 405
             } else {
@@ -273,12 +259,12 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
             assert_ne!(reply.status, 200, "{kind}: {}", reply.text);
         }
     }
-    for (method, path, body) in mutating_routes() {
+    for ((method, path), (_, body)) in access_table() {
         // These don't change ZooKeeper.
-        if ["freeze", "log", "sign-ins"].iter().any(|own| path.contains(own)) {
+        if method == "GET" || ["freeze", "log", "sign-ins"].iter().any(|own| path.contains(own)) {
             continue;
         }
-        let request = console.request(&method, example_url(&path).trim_start_matches("/api/v1"));
+        let request = console.root_request(method, &example_url(path));
         let reply = console.send(request.headers(console.site_headers()).json(&body)).await;
         let refused = reply.status >= 400 && reply.status != 500;
         assert!(refused || path.contains("/try"), "{method} {path}: {}", reply.text);
@@ -317,7 +303,7 @@ async fn frozen_or_read_only_console_writes_nothing() {
     // Shows that the transaction log contains the console's writes.
     fixture.console.restart_with(&[&connect], &[]).await;
     fixture.console.wait_until_live(TIMEOUT).await;
-    eventually("the action can be planned", TIMEOUT, async || fixture.console.plan(&action).await).await;
+    fixture.console.wait_for_plan(&action).await;
     fixture.console.execute_action(&action).await;
     assert_ne!(write_counts(fixture.zookeeper.directory()), before);
 }

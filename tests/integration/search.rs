@@ -1,8 +1,8 @@
 //! The search for znodes.
 
 use futures::future::join_all;
-use harness::console::{CLUSTER, encode_query};
-use harness::{Fixture, TIMEOUT, User, eventually, zookeeper};
+use harness::console::CLUSTER;
+use harness::{ApiClient, Fixture, Reply, encode_query, zookeeper};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::search::SearchPage;
 
@@ -49,13 +49,7 @@ async fn znodes_are_found_by_name_and_data() {
     assert_eq!(paths(&first), ["/config/billing"]);
     let next = first.next.unwrap();
     client.delete(next.as_str(), None).await.unwrap();
-    eventually("the deletion is mirrored", TIMEOUT, async || {
-        match search("name:billing").await.items.len() {
-            0 => Ok(()),
-            other => Err(other),
-        }
-    })
-    .await;
+    console.wait_for_json(&address("name:billing"), |page: &SearchPage| page.items.is_empty()).await;
     let after = format!("{}&after={}", address("max_batch"), encode_query(next.as_str()));
     assert_eq!(paths(&console.get_json(&after).await), ["/config/max_batch-docs"]);
 }
@@ -67,25 +61,21 @@ async fn search_reveals_no_hidden_or_masked_znode() {
     for path in ["/hidden/a", "/masked/a", "/open/a"] {
         zookeeper::put(&client, path, b"canary").await;
     }
-    let [vic, ann] = User::sign_in_each(&fixture.console, ["vic", "ann"]).await;
-    eventually("everything is mirrored", TIMEOUT, async || {
-        let found: SearchPage = ann.get_json(&address("canary")).await;
-        if found.items.len() == 3 { Ok(()) } else { Err(found) }
-    })
-    .await;
+    let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
+    ann.wait_for_json(&address("canary"), |found: &SearchPage| found.items.len() == 3).await;
     for query in ["canary", "data:/^c/", "name:a size:6 data:/./"] {
         assert_eq!(paths(&vic.get_json(&address(query)).await), ["/open/a"], "{query}");
     }
     let names: SearchPage = vic.get_json(&address("name:a size:6")).await;
     assert_eq!(paths(&names), ["/masked/a", "/open/a"], "its name is visible");
-    let total = async |user: &User<'_>| user.get_json::<SearchPage>(&address("x")).await.total;
+    let total = async |user: &ApiClient| user.get_json::<SearchPage>(&address("x")).await.total;
     assert_eq!(total(&vic).await + 2, total(&ann).await);
     let after = format!("{}&after=/hidden/a", address("canary"));
     assert_eq!(paths(&vic.get_json(&after).await), ["/open/a"]);
 }
 
 /// All pages of a search for "canary" in all data as one.
-async fn search_all_data(user: &User<'_>) -> SearchPage {
+async fn search_all_data(user: &ApiClient) -> SearchPage {
     let mut all = SearchPage::default();
     loop {
         let after = all.next.take().map(|next| format!("&after={}", encode_query(next.as_str())));
@@ -110,10 +100,9 @@ async fn large_data_is_searched_on_request() {
         zookeeper::put(&client, path, &[&filler[..], b"canary"].concat()).await;
     }
     zookeeper::put(&client, "/open/b", &filler).await;
-    let [vic, ann] = User::sign_in_each(&fixture.console, ["vic", "ann"]).await;
-    eventually("everything is mirrored", TIMEOUT, async || {
-        let found: SearchPage = ann.get_json(&address("canary")).await;
-        if (found.truncated, found.items.len()) == (4, 0) { Ok(()) } else { Err(found) }
+    let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
+    ann.wait_for_json(&address("canary"), |found: &SearchPage| {
+        (found.truncated, found.items.len()) == (4, 0)
     })
     .await;
     let found = search_all_data(&ann).await;
@@ -128,7 +117,7 @@ async fn large_data_is_searched_on_request() {
 #[tokio::test]
 async fn search_is_limited() {
     let Some(fixture) = start_with_users("").await else { return };
-    let vic = User::sign_in(&fixture.console, "vic").await;
+    let vic = fixture.console.sign_in("vic").await;
     for (query, reason) in [
         ("a size:many", "character 3"),
         ("/(/", "unclosed group"),
@@ -145,17 +134,12 @@ async fn search_is_limited() {
     let slow = address(r"/[é-ü]{40}\b[0-9a-z]/");
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/slow", "n", 10_000, "é".repeat(300).as_bytes()).await;
-    eventually("everything is mirrored", TIMEOUT, async || {
-        let found: SearchPage = vic.get_json(&address("name:n009999")).await;
-        if found.items.len() == 1 { Ok(()) } else { Err(found) }
-    })
-    .await;
+    vic.wait_for_json(&address("name:n009999"), |found: &SearchPage| found.items.len() == 1).await;
     let page: SearchPage = vic.get_json(&slow).await;
     assert!(page.next.is_some() && page.searched < page.total, "it ends after 250 ms: {page:?}");
     let replies = join_all((0..6).map(|_| vic.get(&slow))).await;
     let served = replies.iter().filter(|reply| reply.status == 200).count();
-    let is_busy =
-        |reply: &&harness::console::Reply| reply.status == 503 && reply.problem().code == RefusalCode::Busy;
+    let is_busy = |reply: &&Reply| reply.status == 503 && reply.problem().code == RefusalCode::Busy;
     assert_eq!(served + replies.iter().filter(is_busy).count(), 6);
     assert!((1..6).contains(&served), "{served} of 6 parallel searches");
     assert_eq!(vic.get(&slow).await.status, 200, "a finished search does not count");

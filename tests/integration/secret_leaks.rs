@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use harness::user::{PASSWORD, hex_sha256, session_cookie, token_config};
-use harness::{TIMEOUT, User, eventually};
+use harness::{TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::auth::start_with_users;
@@ -18,47 +18,39 @@ async fn secrets_never_leak_even_after_panic() {
     create_items(&client, "/canaries/queue", "item", 4).await;
     let mut answers = Vec::new();
     let mut cookies = Vec::new();
-    {
-        let console = &fixture.console;
-        // Users type secrets into the wrong field.
-        answers.push(User::try_sign_in(console, "typed-canary-as-name", "x").await.unwrap_err().text);
-        answers.push(User::try_sign_in(console, "bob", "typed-canary-as-password").await.unwrap_err().text);
-        let (bob, reply) = User::try_sign_in(console, "bob", PASSWORD).await.unwrap();
-        cookies.push(session_cookie(&reply).unwrap().split_once('=').unwrap().1.to_owned());
+    let console = &fixture.console;
+    // Users type secrets into the wrong field.
+    answers.push(console.try_sign_in("typed-canary-as-name", "x").await.unwrap_err().text);
+    answers.push(console.try_sign_in("bob", "typed-canary-as-password").await.unwrap_err().text);
+    let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
+    cookies.push(session_cookie(&reply).unwrap().split_once('=').unwrap().1.to_owned());
+    answers.push(reply.text);
+    let ci = console.with_headers(&[("authorization", &format!("Bearer {token}"))]);
+    answers.push(ci.get("/session").await.text);
+    let wrong = console.with_headers(&[("authorization", "Bearer wrong-canary-token")]);
+    answers.push(wrong.get("/session").await.text);
+    let stale = console.with_cookie("zooscope=stale-canary-cookie");
+    answers.push(stale.get("/session").await.text);
+    answers.push(bob.post("/session/step-up", &json!({"password": "step-canary-password"})).await.text);
+    let items = bob.wait_for_items("/canaries/queue", 4).await;
+    for (number, point) in ["reviewed", "intent", "prepared"].into_iter().enumerate() {
+        let plan = bob.plan(&dead_letter_action(&items[number])).await.unwrap();
+        console.arm_panic_failpoint(point);
+        let reply = bob.post_confirmation(&plan, &format!("p-{number}")).await;
+        assert_eq!(reply.status, 500, "{point}: {}", reply.text);
         answers.push(reply.text);
-        let ci = User::with_headers(console, &[("authorization", &format!("Bearer {token}"))]);
-        answers.push(ci.get("/session").await.text);
-        let wrong = User::with_headers(console, &[("authorization", "Bearer wrong-canary-token")]);
-        answers.push(wrong.get("/session").await.text);
-        let stale = User::with_headers(console, &[("cookie", "zooscope=stale-canary-cookie")]);
-        answers.push(stale.get("/session").await.text);
-        answers.push(bob.post("/session/step-up", &json!({"password": "step-canary-password"})).await.text);
-        let items = bob.wait_for_items("/canaries/queue", 4).await;
-        for (number, point) in ["reviewed", "intent", "prepared"].into_iter().enumerate() {
-            let plan = bob.plan(&dead_letter_action(&items[number])).await.unwrap().plan;
-            console.arm_panic_failpoint(point);
-            let reply = bob.execute_plan(&plan, &format!("p-{number}")).await;
-            assert_eq!(reply.status, 500, "{point}: {}", reply.text);
-            answers.push(reply.text);
-        }
-        let log = console.log();
-        assert_eq!(log.matches("an execution failed unexpectedly").count(), 3, "{log}");
-        let plan = bob.plan(&dead_letter_action(&items[3])).await.unwrap().plan;
-        let done = bob.execute_plan(&plan, "p-9").await;
-        assert_eq!(done.status, 200, "actions still work: {}", done.text);
-        for address in [
-            "/clusters",
-            "/audit?limit=1000",
-            "/session",
-            "/clusters/test/events",
-            "/audit/export?format=csv",
-        ] {
-            answers.push(bob.get(address).await.text);
-        }
-        let metrics =
-            reqwest::Client::new().get(console.url("/metrics")).header("cookie", bob.cookie().unwrap());
-        answers.push(metrics.send().await.unwrap().text().await.unwrap());
     }
+    let log = console.log();
+    assert_eq!(log.matches("an execution failed unexpectedly").count(), 3, "{log}");
+    let plan = bob.plan(&dead_letter_action(&items[3])).await.unwrap();
+    let done = bob.post_confirmation(&plan, "p-9").await;
+    assert_eq!(done.status, 200, "actions still work: {}", done.text);
+    for address in
+        ["/clusters", "/audit?limit=1000", "/session", "/clusters/test/events", "/audit/export?format=csv"]
+    {
+        answers.push(bob.get(address).await.text);
+    }
+    answers.push(bob.metrics().await);
     let phc = fixture.console.read_config();
     let phc = phc
         .lines()
@@ -106,9 +98,8 @@ async fn secrets_never_leak_even_after_panic() {
     let core = limits.lines().find(|line| line.starts_with("Max core file size")).unwrap_or_default();
     assert_eq!(core.split_whitespace().skip(4).take(2).collect::<Vec<_>>(), ["0", "0"], "{limits}");
 
-    fixture.console.kill();
     fixture.console.restart().await;
-    let bob = User::sign_in(&fixture.console, "bob").await;
+    let bob = fixture.console.sign_in("bob").await;
     eventually("no action is open", Duration::from_secs(20), async || {
         let open: Value = bob.get_json("/audit?each=action&outcome=open&limit=100").await;
         let entries = open["items"].as_array().unwrap().clone();
@@ -122,18 +113,17 @@ async fn restart_keeps_sign_in_throttle() {
     let Some(mut fixture) = start_with_users("").await else { return };
     // Five attempts are free, then the delays are 5, 10 and 20 seconds. The last one outlasts the restart.
     for pause in [0, 0, 0, 0, 6, 11, 0] {
-        assert_eq!(User::try_sign_in(&fixture.console, "ann", "wrong").await.unwrap_err().status, 401);
+        assert_eq!(fixture.console.try_sign_in("ann", "wrong").await.unwrap_err().status, 401);
         tokio::time::sleep(Duration::from_secs(pause)).await;
     }
-    assert_eq!(User::try_sign_in(&fixture.console, "ann", PASSWORD).await.unwrap_err().status, 429);
+    assert_eq!(fixture.console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
     let file = fixture.console.data_dir().join("throttle.json");
     eventually("the throttle is saved", TIMEOUT, async || {
         let kept = std::fs::read_to_string(&file).unwrap_or_default();
         if kept.contains("[\"ann\",7,") { Ok(()) } else { Err(kept) }
     })
     .await;
-    fixture.console.kill();
     fixture.console.restart().await;
-    assert_eq!(User::try_sign_in(&fixture.console, "ann", PASSWORD).await.unwrap_err().status, 429);
-    User::sign_in(&fixture.console, "bob").await;
+    assert_eq!(fixture.console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
+    fixture.console.sign_in("bob").await;
 }

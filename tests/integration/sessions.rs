@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use harness::console::{CLUSTER, encode_query};
+use harness::console::CLUSTER;
 use harness::zookeeper::{
     self, EPHEMERAL_SEQUENTIAL, Ensemble, Options, PrivateZooKeeper, create_sequential, options,
 };
-use harness::{Console, Peer, TIMEOUT, eventually};
+use harness::{Console, HTTP, Peer, TIMEOUT, encode_query, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 use zooscope_protocol::session::{SessionSource, SourceKind};
@@ -36,7 +36,7 @@ async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
         let address = format!("{base}/{command}");
         eventually("the AdminServer answers promptly", Duration::from_secs(60), async || {
             let asked = Instant::now();
-            let answer = reqwest::get(&address).await.map_err(|error| error.to_string())?.status();
+            let answer = HTTP.get(&address).send().await.map_err(|error| error.to_string())?.status();
             let prompt = answer.is_success() && asked.elapsed() < Duration::from_secs(1);
             if prompt { Ok(()) } else { Err(format!("{answer} after {:?}", asked.elapsed())) }
         })
@@ -256,7 +256,7 @@ async fn servers_are_queried_only_on_demand() {
     let Some(zookeeper) = zookeeper::start(options()).await else { return };
     let console = start_console(&zookeeper.connect(), "off").await;
     let asked = async || {
-        let text = console.send(reqwest::Client::new().get(console.url("/metrics"))).await.text;
+        let text = console.metrics().await;
         let line = text.lines().find_map(|line| line.strip_prefix("zooscope_roster_requests_total "));
         line.and_then(|count| count.parse::<u64>().ok()).unwrap_or_else(|| panic!("{text}"))
     };

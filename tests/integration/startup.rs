@@ -6,7 +6,7 @@ use std::time::Duration;
 use harness::console::{run_command, run_command_with_env, run_with_config};
 use harness::requirements::is_root;
 use harness::zookeeper::{self, Options, options};
-use harness::{Console, TIMEOUT, eventually};
+use harness::{Console, HTTP, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::action::CreateMode;
@@ -120,7 +120,7 @@ async fn clusters_are_mirrored_independently() {
     assert_eq!(statuses, [("test", ClusterStatus::Live), ("dead", ClusterStatus::Connecting)]);
     assert!(clusters[0].stale_ms.is_some_and(|age| age < 5_000));
     assert_eq!(clusters[1].stale_ms, None);
-    let ready = reqwest::get(console.url("/readyz")).await.unwrap();
+    let ready = HTTP.get(console.url("/readyz")).send().await.unwrap();
     assert_eq!(ready.status(), 200, "the console works without the other cluster");
     assert_eq!(ready.text().await.unwrap(), "ready\nnot connected: dead\n");
 }
@@ -160,5 +160,5 @@ async fn console_acts_without_privileges() {
     console.execute_action(&dead_letter_action(&items[0])).await;
     let (code, output) = verify_log(&console.data_dir()).await;
     assert_eq!(code, Some(0), "{output}");
-    assert!(!console.log().contains("panicked"), "{}", console.log());
+    console.assert_no_panic();
 }

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use harness::console::CLUSTER;
 use harness::zookeeper::{EPHEMERAL_SEQUENTIAL, create_sequential};
-use harness::{TIMEOUT, User, confirmation, eventually, zookeeper};
+use harness::{ApiClient, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::api::{ApprovalBody, ApprovalRequired, AuditAction, LockBody};
-use zooscope_protocol::bulk::BulkProgress;
+use zooscope_protocol::api::{ApprovalBody, ApprovalRequired, AuditAction};
+use zooscope_protocol::bulk::{BulkProgress, BulkState};
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
@@ -51,7 +51,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         kazoo.put(&queue, name).await;
     }
     zookeeper::put(&client, "/masked/data", b"canary data").await;
-    let [vic, bob] = User::sign_in_each(console, ["vic", "bob"]).await;
+    let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
     eventually("everything is mirrored", TIMEOUT, async || {
         let locks: Value = bob.get_json("/clusters/test/locks").await;
         let queues: Value = bob.get_json("/clusters/test/queues").await;
@@ -121,7 +121,8 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         assert_eq!(hidden.status, 404, "{address}");
         assert_eq!(hidden.text.replace("hidden", "nowhere"), nowhere.text, "{address}");
     }
-    let count = async |user: &User<'_>, address: &str| user.get_json::<Value>(address).await["total"].clone();
+    let count =
+        async |user: &ApiClient, address: &str| user.get_json::<Value>(address).await["total"].clone();
     assert_eq!(count(&vic, "/clusters/test/locks").await, 2);
     assert_eq!(count(&vic, "/clusters/test/queues").await, 2);
     // Masked data cannot be searched.
@@ -164,9 +165,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     let (mut poor, mut rich) = (vic.stream(Codec::Json).await, bob.stream(Codec::Json).await);
     let mut leaks_to_admin = 0;
     for view in views {
-        let (own, theirs) = (poor.subscribe(view.clone()).await, rich.subscribe(view.clone()).await);
-        poor.wait_for(own, TIMEOUT, "the viewer gets the view", |_| true).await;
-        rich.wait_for(theirs, TIMEOUT, "the administrator gets the view", |_| true).await;
+        let (own, theirs) = (poor.load(view.clone()).await, rich.load(view.clone()).await);
         let text = |stream: &harness::stream::StreamClient, id| {
             serde_json::to_string(stream.content(id).unwrap()).unwrap()
         };
@@ -177,8 +176,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     assert!(leaks_to_admin >= 8, "administrators see it: {leaks_to_admin}");
     // The order of sessions does not reveal hidden waits either.
     let waiter = kazoo.report().await.get("canary-1-waiter").unwrap().session.clone();
-    let own = poor.subscribe(View::Sessions { query: String::new(), limit: 100 }).await;
-    poor.wait_for(own, TIMEOUT, "the sessions arrive", |_| true).await;
+    let own = poor.load(View::Sessions { query: String::new(), limit: 100 }).await;
     let Some(Content::Sessions(list)) = poor.content(own) else { panic!("{:?}", poor.content(own)) };
     let hidden =
         list.rows.iter().find(|row| row.session.to_string() == waiter).expect("the session is listed");
@@ -195,27 +193,20 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     };
     for known in ["/hidden", "/hidden/lock", "/hidden/queue"] {
         for (view, other) in at(path(known)).into_iter().zip(at(path("/nowhere"))) {
-            let (hidden, nowhere) = (poor.subscribe(view.clone()).await, poor.subscribe(other).await);
-            poor.wait_for(hidden, TIMEOUT, "the view arrives", |_| true).await;
-            poor.wait_for(nowhere, TIMEOUT, "the view of a missing path arrives", |_| true).await;
+            let (hidden, nowhere) = (poor.load(view.clone()).await, poor.load(other).await);
             assert_eq!(poor.content(hidden), poor.content(nowhere), "{view:?}");
         }
     }
     let query = "canary".to_owned();
     let search = View::Locks { query, sort: LockSort::Path, limit: 100 };
     let id = poor.subscribe(search).await;
-    poor.wait_for(
-        id,
-        TIMEOUT,
-        "there are no results",
-        |content| matches!(content, Content::Locks(list) if list.total == 0 && list.rows.is_empty()),
-    )
-    .await;
+    let is_empty = |content: &Content| matches!(content, Content::Locks(list) if list.total == 0 && list.rows.is_empty());
+    poor.wait_for(id, "there are no results", is_empty).await;
 
     zookeeper::put(&client, "/hidden/later", b"canary").await;
     zookeeper::put(&client, "/open/later", b"plain").await;
     let id = poor.subscribe(View::Children(ChildRange::first(path("/open"), 100))).await;
-    poor.wait_for(id, TIMEOUT, "the visible znode is shown", |content| {
+    poor.wait_for(id, "the visible znode is shown", |content| {
         serde_json::to_string(content).unwrap().contains("later")
     })
     .await;
@@ -224,7 +215,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     tokio::time::sleep(Duration::from_millis(300)).await;
 
     let target = json!({"type": "release", "path": "/hidden/lock/x", "czxid": "1", "version": 0});
-    let ann = User::sign_in(console, "ann").await;
+    let ann = console.sign_in("ann").await;
     assert_ne!(ann.post("/clusters/test/plans", &target).await.status, 403, "operators see the lock");
     assert_eq!(vic.post("/clusters/test/plans", &target).await.problem().code, RefusalCode::Forbidden);
 }
@@ -239,15 +230,10 @@ async fn plan_hides_masked_data() {
     }
     kazoo.hold("canary-1").await;
     kazoo.start_acquiring("canary-2").await;
-    let [ann, bob] = User::sign_in_each(&fixture.console, ["ann", "bob"]).await;
-    let lock: LockBody = eventually("holder and waiter are shown", TIMEOUT, async || {
-        let reply = bob.get("/clusters/test/locks/at?path=/masked/lock").await;
-        let lock = (reply.status == 200).then(|| reply.json::<LockBody>());
-        lock.filter(|lock| lock.lock.held_by == 1 && lock.lock.blocked == 1).ok_or(reply.text)
-    })
-    .await;
-    let release = release_action(&lock.lock.holders[0]);
-    let text = async |user: &User<'_>| {
+    let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
+    let lock = bob.wait_for_lock("/masked/lock", |lock| lock.held_by == 1 && lock.blocked == 1).await;
+    let release = release_action(&lock.holders[0]);
+    let text = async |user: &ApiClient| {
         let reply = user.post("/clusters/test/plans", &release).await;
         assert_eq!(reply.status, 200, "{}", reply.text);
         reply.text
@@ -259,7 +245,7 @@ async fn plan_hides_masked_data() {
     let digest = |text: &str| serde_json::from_str::<Value>(text).unwrap()["digest"].clone();
     assert_eq!(digest(&hers), digest(&his));
     let plan: Plan = serde_json::from_str(&hers).unwrap();
-    let reply = ann.execute_plan(&plan, "masked").await;
+    let reply = ann.post_confirmation(&plan, "masked").await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     assert_eq!(find_leak(&ann.get("/audit").await.text), None, "her audit entries are redacted too");
 }
@@ -276,25 +262,20 @@ async fn refusals_do_not_name_hidden_znodes() {
         let prefix = format!("{lock}/_c_129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5-lock-");
         create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await;
     }
-    let [ann, bob] = User::sign_in_each(&fixture.console, ["ann", "bob"]).await;
-    let holder = eventually("the holder is shown", TIMEOUT, async || {
-        let reply = bob.get("/clusters/test/locks/at?path=/open/lock").await;
-        let lock = (reply.status == 200).then(|| reply.json::<LockBody>().lock);
-        lock.and_then(|lock| lock.holders.into_iter().next()).ok_or(reply.text)
-    })
-    .await;
+    let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
+    let holder = bob.wait_for_holder("/open/lock").await;
     let release = release_action(&holder);
-    let plan = ann.plan(&release).await.unwrap().plan;
+    let plan = ann.plan(&release).await.unwrap();
     // Curator takes this child for the holder, so nothing is released while it exists.
     for lock in ["/hidden/lock", "/open/lock"] {
         zookeeper::put(&client, &format!("{lock}/-canary"), b"").await;
     }
     let refused = eventually("the new children are mirrored", TIMEOUT, async || {
-        bob.plan(&release).await.map_or_else(Ok, |body| Err(body.plan.digest))
+        bob.plan(&release).await.map_or_else(Ok, |plan| Err(plan.digest))
     })
     .await;
     assert!(refused.detail.contains("-canary"), "administrators see the name: {refused:?}");
-    let executed = ann.execute_plan(&plan, "refused").await;
+    let executed = ann.post_confirmation(&plan, "refused").await;
     assert_eq!(
         (executed.problem().code, find_leak(&executed.text)),
         (refused.code, None),
@@ -322,11 +303,11 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
         zookeeper::put(&client, path, data.as_bytes()).await;
     }
     create_items(&client, "/open/queue", "item", 4).await;
-    let [vic, ann, bob] = User::sign_in_each(&fixture.console, ["vic", "ann", "bob"]).await;
+    let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
     let recipe = json!({
         "name": "team", "path": "/*/team", "kind": "group", "members": ".*", "persistent": true,
     });
-    let attempt = async |user: &User<'_>| {
+    let attempt = async |user: &ApiClient| {
         let reply = user.post("/clusters/test/recipes/try", &recipe).await;
         assert_eq!(reply.status, 200, "{}", reply.text);
         reply
@@ -346,7 +327,7 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
     let recipes = ann.get("/recipes").await.text;
     assert!(!recipes.contains("/hidden/*"), "{recipes}");
 
-    let may = async |user: &User<'_>, path: &str| {
+    let may = async |user: &ApiClient, path: &str| {
         user.get(&format!("/clusters/test/may?path={path}/team")).await.text.replace(path, "")
     };
     assert_eq!(may(&vic, "/hidden").await, may(&vic, "/nowhere").await);
@@ -371,7 +352,7 @@ async fn dead_letters_are_protected_like_their_queue() {
                  [[dead_letter]]\nqueue = '/jobs/elsewhere'\nto = '/letters'\n";
     let Some(fixture) = start_with_users(rules).await else { return };
     let client = fixture.client().await;
-    let [vic, ann] = User::sign_in_each(&fixture.console, ["vic", "ann"]).await;
+    let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
     let mut letters = Vec::new();
     for queue in ["/jobs/masked", "/jobs/hidden"] {
         create_items(&client, queue, "canary", 2).await;
@@ -409,18 +390,10 @@ const HIDDEN_ACTIONS: &str = "[[dead_letter]]\nqueue = '/later/queue'\nto = '/as
                      [[policy]]\npath = '/open/**'\nallow = { operator = ['delete', 'dead_letter'] }\n";
 
 /// Returns the digest of the bulk action.
-async fn requeue_all(user: &User<'_>, queue: &str) -> String {
+async fn requeue_all(user: &ApiClient, queue: &str) -> String {
     let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
     let plan = user.plan_bulk(&request).await.unwrap();
-    let address = format!("/clusters/{CLUSTER}/bulk/{}", plan.digest);
-    let request = confirmation(&plan.confirm.expected, "requeue");
-    let begun = user.post(&format!("{address}/execute"), &request).await;
-    assert_eq!(begun.status, 200, "{}", begun.text);
-    eventually("the bulk has ended", TIMEOUT, async || {
-        let progress: Value = user.get_json(&address).await;
-        if progress["state"] == "done" { Ok(()) } else { Err(progress) }
-    })
-    .await;
+    assert_eq!(user.run_bulk(&plan, TIMEOUT).await.state, BulkState::Done);
     plan.digest
 }
 
@@ -432,13 +405,13 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     for queue in ["/hidden/queue", "/part/queue", "/hidden/other", "/later/queue"] {
         create_items(&client, queue, "item", 3).await;
     }
-    let [ann, bob, eve] = User::sign_in_each(console, ["ann", "bob", "eve"]).await;
+    let [ann, bob, eve] = console.sign_in_each(["ann", "bob", "eve"]).await;
     let other = bob.wait_for_items("/hidden/other", 3).await;
     bob.wait_for_items("/hidden/queue", 3).await;
     bob.wait_for_items("/part/queue", 3).await;
 
     let (hidden, part) = (requeue_all(&bob, "/hidden/queue").await, requeue_all(&bob, "/part/queue").await);
-    let bulks = async |user: &User<'_>| {
+    let bulks = async |user: &ApiClient| {
         let bulks: Vec<BulkProgress> = user.get_json(&format!("/clusters/{CLUSTER}/bulk")).await;
         bulks.into_iter().map(|bulk| bulk.subject.to_string()).collect::<Vec<_>>()
     };
@@ -449,7 +422,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     let stop = ann.post(&format!("{address}/stop"), &json!({})).await;
     assert_eq!(stop.problem().code, RefusalCode::UnknownPlan);
     let address = format!("/clusters/{CLUSTER}/bulk/{part}");
-    let results = async |user: &User<'_>| user.get_json::<Value>(&address).await["results"].clone();
+    let results = async |user: &ApiClient| user.get_json::<Value>(&address).await["results"].clone();
     assert_eq!(results(&bob).await.as_array().unwrap().len(), 3);
     let reported = results(&ann).await;
     assert!(
@@ -457,8 +430,8 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
         "{reported}"
     );
 
-    let plan = bob.plan(&Action::Delete(Target::from(&other[0]))).await.unwrap().plan;
-    let reply = bob.execute_plan(&plan, "ask").await;
+    let plan = bob.plan(&Action::Delete(Target::from(&other[0]))).await.unwrap();
+    let reply = bob.post_confirmation(&plan, "ask").await;
     let id = reply.json::<ApprovalRequired>().approval.id;
     assert_eq!(bob.get_json::<Vec<ApprovalBody>>("/approvals").await.len(), 1);
     assert_eq!(eve.get_json::<Vec<ApprovalBody>>("/approvals").await, []);
@@ -486,11 +459,11 @@ async fn own_actions_are_redacted_by_later_rules() {
     for queue in ["/open/queue", "/open/masked"] {
         create_items(&client, queue, "canary", 2).await;
     }
-    let ann = User::sign_in(console, "ann").await;
+    let ann = console.sign_in("ann").await;
     let mut ids = Vec::new();
     for queue in ["/open/queue", "/open/masked"] {
         let item = ann.wait_for_items(queue, 2).await.remove(0);
-        ids.push(ann.execute_action(&Action::Delete(Target::from(&item))).await.audit_id);
+        ids.push(ann.execute_action(&Action::Delete(Target::from(&item))).await.1.audit_id);
     }
     let read = async |id: &str| ann.get_json::<AuditAction>(&format!("/audit/{id}")).await;
     for id in &ids {
@@ -520,13 +493,8 @@ async fn only_admins_see_password_hashes_in_acls() {
     client.create("/acl", b"x", &CreateMode::Persistent.with_acls(Acls::new(&acls))).await.unwrap();
     let address = format!("/clusters/{CLUSTER}/node?path=/acl");
     for (name, reported) in [("vic", false), ("ann", false), ("bob", true)] {
-        let user = User::sign_in(&fixture.console, name).await;
-        let reply = eventually("it is mirrored", TIMEOUT, async || {
-            let reply = user.get(&address).await;
-            if reply.status == 200 { Ok(reply) } else { Err(reply.text) }
-        })
-        .await;
-        let acl = reply.json::<Value>()["acl"].to_string();
+        let user = fixture.console.sign_in(name).await;
+        let acl = user.wait_for_json::<Value>(&address, |_| true).await["acl"].to_string();
         assert!(acl.contains("app:"), "the user name is visible: {acl}");
         assert_eq!(acl.contains("aGFzaC1"), reported, "{name}: {acl}");
     }
@@ -541,13 +509,9 @@ async fn restricted_user_costs_no_more_than_others() {
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/many", "file-", 20_000, b"").await;
     zookeeper::create_children(&client, "/many", "hidden-", 1_000, b"").await;
-    let [vic, ann, bob] = User::sign_in_each(console, ["vic", "ann", "bob"]).await;
+    let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let address = "/clusters/test/children?path=/many&limit=100";
-    eventually("all znodes are mirrored", TIMEOUT, async || {
-        let reply = bob.get(address).await;
-        if reply.text.contains("\"total\":21000") { Ok(()) } else { Err(reply.text) }
-    })
-    .await;
+    bob.wait_for_json(address, |page: &Value| page["total"] == 21_000).await;
     let page: Value = vic.get_json(address).await;
     assert_eq!(page["total"], 20_000);
 
@@ -580,12 +544,12 @@ async fn restricted_user_costs_no_more_than_others() {
     for _ in 0..10 {
         let mut stream = vic.stream(Codec::Postcard).await;
         let id = stream.subscribe(view.clone()).await;
-        stream.wait_for(id, TIMEOUT, "the children arrive", has_total(20_000)).await;
+        stream.wait_for(id, "the children arrive", has_total(20_000)).await;
         streams.push((stream, id));
     }
     zookeeper::put(&client, "/many/later", b"").await;
     for (stream, id) in &mut streams {
-        stream.wait_for(*id, TIMEOUT, "the new child arrives", has_total(20_001)).await;
+        stream.wait_for(*id, "the new child arrives", has_total(20_001)).await;
     }
     let growth = console.resident_kib().unwrap().saturating_sub(before) / 1_024;
     assert!(growth < 200, "ten streams take {growth} MiB");

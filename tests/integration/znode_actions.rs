@@ -4,29 +4,23 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use harness::console::{CLUSTER, Reply};
 use harness::scale::Quantiles;
 use harness::scale::memory::wait_for_znodes;
 use harness::wait::env_count;
 use harness::zookeeper::{self, EPHEMERAL, Options, PERSISTENT};
-use harness::{Console, Fixture, TIMEOUT, User, confirmation, eventually, print_line};
+use harness::{ApiClient, Console, Fixture, TIMEOUT, confirmation, eventually, print_line};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Client, Permission};
 use zooscope_protocol::action::{Create, CreateMode, ExecutionResult, Restore, SetData};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, BulkState, SelectedJob, SelectedTree, Selection};
-use zooscope_protocol::{Action, Bytes, Node, Outcome, Plan, RefusalCode, Target, ZnodePath};
+use zooscope_protocol::{Action, Bytes, Outcome, Plan, RefusalCode, Target, ZnodePath};
 
 use crate::queue_fixture::refusal_code;
 
 const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
 
-pub(crate) fn node_target(node: &Node) -> Target {
-    let stat = &node.stat;
-    Target { path: node.path.clone(), czxid: stat.czxid, version: stat.version, session: stat.owner() }
-}
-
-fn set_data(node: &Node, data: &[u8]) -> Action {
-    Action::SetData(SetData { target: node_target(node), data: Bytes(data.to_vec()) })
+fn set_data(target: &Target, data: &[u8]) -> Action {
+    Action::SetData(SetData { target: target.clone(), data: Bytes(data.to_vec()) })
 }
 
 pub(crate) fn create(path: &str, mode: CreateMode) -> Action {
@@ -60,19 +54,6 @@ async fn execute_late(console: &Console, plan: &Plan, change: impl Future<Output
     tokio::join!(console.execute_plan(plan, "late"), change).0.unwrap()
 }
 
-/// Waits until the mirror shows the znode, because plans use the mirror.
-async fn mirrored_node(get: impl AsyncFn(String) -> Reply, path: &str) -> Node {
-    let (parent, name) = path.rsplit_once('/').unwrap();
-    eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
-        let children = get(format!("/clusters/{CLUSTER}/children?path={parent}")).await.text;
-        if !children.contains(&format!("\"{name}\"")) {
-            return Err(children);
-        }
-        get(format!("/clusters/{CLUSTER}/node?path={path}")).await.result().map_err(|it| it.detail)
-    })
-    .await
-}
-
 /// The data of a znode and of everything below it.
 pub(crate) async fn read_tree(client: &Client, path: &str) -> BTreeMap<String, Vec<u8>> {
     zookeeper::walk(client, path).await.into_iter().map(|(path, znode)| (path, znode.data)).collect()
@@ -81,10 +62,10 @@ pub(crate) async fn read_tree(client: &Client, path: &str) -> BTreeMap<String, V
 /// Waits until the mirror shows a subtree of this size.
 async fn wait_for_tree(console: &Console, path: &str, znodes: usize) -> Target {
     eventually("the subtree is mirrored", TIMEOUT, async || {
-        let node = console.wait_for_znode(path).await;
-        match console.plan(&Action::DeleteTree(node_target(&node))).await {
-            Ok(plan) if plan.steps.len() == znodes => Ok(node_target(&node)),
-            Err(problem) if problem.code == RefusalCode::UseBulk && znodes > 1_000 => Ok(node_target(&node)),
+        let target = console.wait_for_target(path).await;
+        match console.plan(&Action::DeleteTree(target.clone())).await {
+            Ok(plan) if plan.steps.len() == znodes => Ok(target),
+            Err(problem) if problem.code == RefusalCode::UseBulk && znodes > 1_000 => Ok(target),
             other => Err(other.map(|plan| plan.steps.len())),
         }
     })
@@ -97,13 +78,13 @@ async fn second_editor_never_overwrites_the_first() {
     let Some(fixture) = Fixture::start_with_users("", rules, "").await else { return };
     let client = fixture.client().await;
     zookeeper::put(&client, "/app/config", b"old").await;
-    let [admin, operator] = User::sign_in_each(&fixture.console, ["bob", "ann"]).await;
-    let node = mirrored_node(async |address| admin.get(&address).await, "/app/config").await;
-    let first = admin.plan(&set_data(&node, b"first")).await.unwrap().plan;
-    let second = operator.plan(&set_data(&node, b"second")).await.unwrap().plan;
-    let executed: ExecutionResult = admin.execute_plan(&first, "first").await.json();
+    let [admin, operator] = fixture.console.sign_in_each(["bob", "ann"]).await;
+    let target = admin.wait_for_target("/app/config").await;
+    let first = admin.plan(&set_data(&target, b"first")).await.unwrap();
+    let second = operator.plan(&set_data(&target, b"second")).await.unwrap();
+    let executed = admin.execute_plan(&first, "first").await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{executed:?}");
-    let refused = operator.execute_plan(&second, "second").await;
+    let refused = operator.post_confirmation(&second, "second").await;
     let code = match refused.status {
         200 => refused.json::<ExecutionResult>().refusal.unwrap().code,
         _ => refused.problem().code,
@@ -111,7 +92,7 @@ async fn second_editor_never_overwrites_the_first() {
     assert_eq!(code, RefusalCode::Changed);
     assert_eq!(client.get_data("/app/config").await.unwrap().0, b"first");
 
-    let undone = admin.execute_action(&restore(&executed)).await;
+    let (_, undone) = admin.execute_action(&restore(&executed)).await;
     assert_eq!(client.get_data("/app/config").await.unwrap().0, b"old");
     admin.execute_action(&restore(&undone)).await;
     assert_eq!(client.get_data("/app/config").await.unwrap().0, b"first", "an undo can be undone");
@@ -124,8 +105,8 @@ async fn lost_update_is_not_reported_as_success() {
     let Some(fixture) = Fixture::start().await else { return };
     let (console, client) = (&fixture.console, fixture.client().await);
     zookeeper::put(&client, "/app/config", b"old").await;
-    let node = mirrored_node(async |address| console.get(&address).await, "/app/config").await;
-    let plan = console.plan(&set_data(&node, b"ours")).await.unwrap();
+    let target = console.wait_for_target("/app/config").await;
+    let plan = console.plan(&set_data(&target, b"ours")).await.unwrap();
     let executed = execute_late(console, &plan, zookeeper::put(&client, "/app/config", b"theirs")).await;
     assert_eq!((executed.outcome, executed.refusal.unwrap().code), (Outcome::Refused, RefusalCode::Changed));
     assert_eq!(client.get_data("/app/config").await.unwrap().0, b"theirs");
@@ -136,12 +117,12 @@ async fn large_data_is_replaced_and_restored() {
     let Some(fixture) = Fixture::start().await else { return };
     let (console, client) = (&fixture.console, fixture.client().await);
     zookeeper::put(&client, "/app/blob", &vec![1; 900_000]).await;
-    let node = mirrored_node(async |address| console.get(&address).await, "/app/blob").await;
-    let same = console.plan(&set_data(&node, &vec![1; 900_000])).await.unwrap();
+    let target = console.wait_for_target("/app/blob").await;
+    let same = console.plan(&set_data(&target, &vec![1; 900_000])).await.unwrap();
     let refused = console.execute_plan(&same, "same").await.unwrap().refusal.unwrap();
     assert_eq!(refused.code, RefusalCode::SameData, "the mirror has only the beginning");
     let data = vec![2; SetData::MAX_DATA];
-    let (_, executed) = console.execute_action(&set_data(&node, &data)).await;
+    let (_, executed) = console.execute_action(&set_data(&target, &data)).await;
     assert_eq!(client.get_data("/app/blob").await.unwrap().0, data);
     assert!(console.get("/audit?limit=10").await.text.len() < 50_000, "the log shows only the first bytes");
     console.execute_action(&restore(&executed)).await;
@@ -160,7 +141,7 @@ async fn znode_is_created_with_parents_and_their_acl() {
         Acl::new(Permission::READ, AuthId::new("ip", "10.0.0.7")),
     ];
     client.set_acl("/app/a", &acl, None).await.unwrap();
-    mirrored_node(async |address| console.get(&address).await, "/app/a").await;
+    console.wait_for_znode("/app/a").await;
     for path in ["/app/a/b", "/app/a/missing/parent/c"] {
         let (_, executed) = console.execute_action(&create(path, CreateMode::Persistent)).await;
         assert_eq!(executed.created.unwrap().as_str(), path);
@@ -252,7 +233,7 @@ async fn large_subtree_is_deleted_and_restored() {
     zookeeper::create_children(&client, "/huge", "n", znodes - 1, b"data").await;
     wait_for_znodes(console, all, BULK_TIMEOUT).await;
     let before = read_tree(&client, "/huge").await;
-    let request = bulk_deletion(node_target(&console.wait_for_znode("/huge").await));
+    let request = bulk_deletion(console.wait_for_target("/huge").await);
 
     let is_planned = Cell::new(false);
     let planning = async {
@@ -305,32 +286,32 @@ async fn policy_decides_who_changes_znodes() {
     for path in ["/kafka/brokers/ids/1", "/brokers/ids/1"] {
         client.create(path, b"{}", &EPHEMERAL).await.unwrap();
     }
-    let [ann, bob] = User::sign_in_each(&fixture.console, ["ann", "bob"]).await;
-    let node = async |path: &str| mirrored_node(async |address| bob.get(&address).await, path).await;
-    let code = async |user: &User<'_>, action: &Action| user.plan(action).await.err().map(|it| it.code);
+    let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
+    let code = async |user: &ApiClient, action: &Action| user.plan(action).await.err().map(|it| it.code);
     let forbidden = Some(RefusalCode::Forbidden);
-    let (open, secret) = (node("/open/config").await, node("/open/secret").await);
-    let closed = node("/closed/config").await;
+    let (open, secret) =
+        (bob.wait_for_target("/open/config").await, bob.wait_for_target("/open/secret").await);
+    let closed = bob.wait_for_target("/closed/config").await;
     assert_eq!(code(&ann, &set_data(&open, b"new")).await, None);
     assert_eq!(code(&ann, &set_data(&secret, b"new")).await, forbidden, "the operator cannot see the data");
     assert_eq!(code(&ann, &set_data(&closed, b"new")).await, forbidden);
-    assert_eq!(code(&ann, &Action::DeleteTree(node_target(&closed))).await, forbidden);
+    assert_eq!(code(&ann, &Action::DeleteTree(closed.clone())).await, forbidden);
     assert_eq!(code(&ann, &create("/closed/x", CreateMode::Persistent)).await, forbidden);
     assert_eq!(code(&bob, &set_data(&closed, b"new")).await, None);
-    let tree = json!({"action": {"type": "delete"}, "select": {"tree": node_target(&closed)}});
+    let tree = json!({"action": {"type": "delete"}, "select": {"tree": closed}});
     assert_eq!(ann.plan_bulk(&tree).await.unwrap_err().code, RefusalCode::Forbidden);
-    let set_acls = |node: &Node| {
+    let set_acls = |target: &Target| {
         let acl = json!([{"scheme": "world", "id": "anyone", "permissions": 31}]);
         let action = json!({"type": "set_acl", "acl_version": 0, "acl": acl});
-        json!({"action": action, "select": {"tree": node_target(node)}})
+        json!({"action": action, "select": {"tree": target}})
     };
     assert_eq!(ann.plan_bulk(&set_acls(&open)).await.unwrap().count, 1);
-    node("/open/tree/hidden").await;
-    let hidden = ann.plan_bulk(&set_acls(&node("/open/tree").await)).await.unwrap_err();
+    bob.wait_for_target("/open/tree/hidden").await;
+    let hidden = ann.plan_bulk(&set_acls(&bob.wait_for_target("/open/tree").await)).await.unwrap_err();
     assert_eq!(hidden.code, RefusalCode::Forbidden, "a znode below it is hidden");
 
     // Znodes of other systems need a rule that names the action.
-    let broker = Action::Delete(node_target(&node("/kafka/brokers/ids/1").await));
+    let broker = Action::Delete(bob.wait_for_target("/kafka/brokers/ids/1").await);
     assert_eq!(code(&bob, &broker).await, Some(RefusalCode::NotAllowed));
-    bob.execute_action(&Action::Delete(node_target(&node("/brokers/ids/1").await))).await;
+    bob.execute_action(&Action::Delete(bob.wait_for_target("/brokers/ids/1").await)).await;
 }

@@ -168,11 +168,7 @@ async fn password_is_sent_only_to_verified_server() {
         let terminator = TlsServer::start(vouches, certificate, &connect).await;
         let at = format!("tcp+tls://localhost:{}", terminator.port());
         let console = Console::start_configured(&config(&at)).await;
-        eventually("the error is logged", TIMEOUT, async || {
-            let log = console.log();
-            if log.contains("the server's certificate is not trusted") { Ok(()) } else { Err(log) }
-        })
-        .await;
+        console.wait_for_log("the server's certificate is not trusted", 1).await;
         assert_ne!(console.cluster_info().await.info.status, ClusterStatus::Live, "{what}");
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(terminator.received_bytes(), b"", "{what}: nothing was sent");

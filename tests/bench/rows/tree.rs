@@ -4,11 +4,11 @@ use std::error::Error;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use harness::Console;
-use harness::console::{CLUSTER, encode_query, run_command};
+use harness::console::{CLUSTER, run_command};
 use harness::scale::quantiles::format_millis;
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
 use harness::scale::{Quantiles, caches, memory, rescan, scan, scan_impact};
+use harness::{Console, encode_query};
 use zooscope_protocol::search::SearchPage;
 
 use super::{WALK_COMMAND, format_count, format_mebibytes, format_seconds, measurement_time, znode_count};

@@ -7,10 +7,10 @@ use futures::{StreamExt as _, stream};
 
 use super::many_browsers::{CommitTimes, ContendedLocks};
 use super::seeded_zookeeper;
-use crate::Console;
 use crate::browser::{Browser, Frames};
 use crate::console::CLUSTER;
 use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
+use crate::{Console, HTTP};
 
 const LOCKS_ROOT: &str = "/many";
 /// Pixels before each frame; three rows.
@@ -129,14 +129,13 @@ async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
 
 /// Compressed with brotli, without fonts and images.
 pub async fn site_size(console: &Console) -> u64 {
-    let http = reqwest::Client::new();
     let packed = async |path: &str| {
         let reply =
-            http.get(console.url(path)).header("accept-encoding", "br").send().await.expect("a response");
+            HTTP.get(console.url(path)).header("accept-encoding", "br").send().await.expect("a response");
         reply.bytes().await.expect("a body").len() as u64
     };
     let plain = async |path: &str| {
-        let reply = http.get(console.url(path)).send().await.expect("a response");
+        let reply = HTTP.get(console.url(path)).send().await.expect("a response");
         reply.text().await.expect("a body")
     };
     let mut size = packed("/").await;

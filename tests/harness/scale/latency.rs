@@ -33,7 +33,7 @@ pub async fn measure(connect: &str, console: &Console, changes: usize, every: Du
         Content::Lock(detail) => detail.holders.len() + detail.waiters.len() == there,
         _ => false,
     };
-    stream.wait_for(id, Duration::from_secs(10), "the lock is shown", |content| shows(content, 1)).await;
+    stream.wait_for(id, "the lock is shown", |content| shows(content, 1)).await;
 
     // There is only one change at a time.
     let (event_sender, mut events) = mpsc::channel(16);

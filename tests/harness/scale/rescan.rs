@@ -39,10 +39,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     let mut stream = StreamClient::open(&console).await;
     let mut screens = Vec::new();
     for directory in 0..CHANGES.iter().sum::<usize>() + 3 {
-        screens.push(stream.subscribe(children_view(directory)).await);
-    }
-    for id in &screens {
-        stream.wait_for(*id, Duration::from_secs(20), "a directory is shown", |_| true).await;
+        screens.push(stream.load(children_view(directory)).await);
     }
     let znodes = console.cluster_info().await.info.znodes;
 

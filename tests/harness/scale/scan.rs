@@ -25,7 +25,7 @@ pub async fn measure(seeded: &SeededZooKeeper, budget: Budget, limit: Duration) 
 }
 
 async fn reported_scan_duration(console: &Console) -> Duration {
-    let text = console.send(reqwest::Client::new().get(console.url("/metrics"))).await.text;
+    let text = console.metrics().await;
     let family = "zooscope_scan_seconds{";
     let line = text.lines().find(|line| line.starts_with(family));
     let value = line.and_then(|line| line.rsplit(' ').next()).and_then(|value| value.parse().ok());

@@ -1,7 +1,8 @@
-//! The HTTP API.
+//! A client of the console's HTTP API.
 
 use std::time::Duration;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue, ORIGIN};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,11 +10,13 @@ use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
     AuditPage, CSRF_HEADER, ClusterBody, ExecuteRequest, LockBody, Page, Problem, QueueBody,
 };
-use zooscope_protocol::bulk::{BulkPlan, BulkProgress, BulkRequest};
-use zooscope_protocol::{Action, Child, ClusterStatus, Item, Member, Node, Outcome, Plan};
+use zooscope_protocol::bulk::{BulkPlan, BulkProgress};
+use zooscope_protocol::{Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, Target};
 
-use super::{CLUSTER, Console};
+use crate::console::CLUSTER;
 use crate::{TIMEOUT, eventually};
+
+type ApiResult<T> = Result<T, Box<Problem>>;
 
 #[derive(Debug, Clone)]
 pub struct Reply {
@@ -30,7 +33,7 @@ impl Reply {
             .unwrap_or_else(|error| panic!("{error} in the body of a {}: {}", self.status, self.text))
     }
 
-    pub fn result<T: DeserializeOwned>(&self) -> Result<T, Box<Problem>> {
+    pub fn result<T: DeserializeOwned>(&self) -> ApiResult<T> {
         if self.status == 200 { Ok(self.json()) } else { Err(Box::new(self.problem())) }
     }
 
@@ -44,15 +47,49 @@ impl Reply {
     }
 }
 
-impl Console {
+/// Sends the requests of one user.
+#[derive(Debug, Clone)]
+pub struct ApiClient {
+    http: reqwest::Client,
+    base_url: String,
+    pub(crate) credentials: HeaderMap,
+}
+
+impl ApiClient {
+    pub(crate) fn new(http: reqwest::Client, base_url: String) -> Self {
+        Self { http, base_url, credentials: HeaderMap::new() }
+    }
+
+    /// A client that authenticates with these headers.
+    pub fn with_headers(&self, headers: &[(&str, &str)]) -> Self {
+        let parse = |(name, value): &(&str, &str)| (name.parse().unwrap(), value.parse().unwrap());
+        Self { credentials: headers.iter().map(parse).collect(), ..self.clone() }
+    }
+
+    pub fn with_cookie(&self, cookie: &str) -> Self {
+        self.with_headers(&[("cookie", cookie)])
+    }
+
+    /// `NAME=VALUE`.
+    pub fn cookie(&self) -> &str {
+        self.credentials["cookie"].to_str().expect("ASCII")
+    }
+
+    pub fn url(&self, path: &str) -> String {
+        format!("{}{path}", self.base_url)
+    }
+
     /// Builds a request below `/api/v1`.
     pub fn request(&self, method: &str, path: &str) -> reqwest::RequestBuilder {
-        let method = method.parse().expect("a method");
-        self.http.request(method, self.url(&format!("/api/v1{path}")))
+        self.root_request(method, &format!("/api/v1{path}"))
+    }
+
+    pub fn root_request(&self, method: &str, path: &str) -> reqwest::RequestBuilder {
+        self.http.request(method.parse().expect("a method"), self.url(path)).headers(self.credentials.clone())
     }
 
     pub async fn send(&self, request: reqwest::RequestBuilder) -> Reply {
-        let response = request.send().await.unwrap_or_else(|error| panic!("{error:?}; log:\n{}", self.log()));
+        let response = request.send().await.expect("the console responds");
         let headers = response.headers().clone();
         let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let media_type = media_type.split(';').next().unwrap_or_default().to_owned();
@@ -69,6 +106,20 @@ impl Console {
         let reply = self.get(path).await;
         assert_eq!(reply.status, 200, "GET {path}: {}", reply.text);
         reply.json()
+    }
+
+    /// Polls a URL until its body passes a check.
+    pub async fn wait_for_json<T: DeserializeOwned>(&self, path: &str, check: impl Fn(&T) -> bool) -> T {
+        eventually(&format!("GET {path} returns the expected body"), TIMEOUT, async || {
+            let reply = self.get(path).await;
+            assert!(matches!(reply.status, 200 | 404), "GET {path}: {}", reply.text);
+            reply.result().ok().filter(&check).ok_or(reply.text)
+        })
+        .await
+    }
+
+    pub async fn metrics(&self) -> String {
+        self.send(self.root_request("GET", "/metrics")).await.text
     }
 
     pub async fn post(&self, path: &str, body: &impl Serialize) -> Reply {
@@ -116,13 +167,13 @@ impl Console {
         self.get_optional(&format!("/clusters/{CLUSTER}/locks/at?path={}", encode_query(path))).await
     }
 
-    /// Waits until the lock is shown as held.
+    pub async fn wait_for_lock(&self, path: &str, check: impl Fn(&Lock) -> bool) -> Lock {
+        let url = format!("/clusters/{CLUSTER}/locks/at?path={}", encode_query(path));
+        self.wait_for_json(&url, |body: &LockBody| check(&body.lock)).await.lock
+    }
+
     pub async fn wait_for_holder(&self, path: &str) -> Member {
-        eventually(&format!("{path} is shown as held"), TIMEOUT, async || {
-            let holders = self.lock(path).await.map(|lock| lock.lock.holders).unwrap_or_default();
-            holders.into_iter().next().ok_or("nobody holds it")
-        })
-        .await
+        self.wait_for_lock(path, |lock| !lock.holders.is_empty()).await.holders.remove(0)
     }
 
     /// `None` if no queue is recognised there.
@@ -161,20 +212,18 @@ impl Console {
         .await
     }
 
+    pub async fn wait_for_target(&self, path: &str) -> Target {
+        let Node { path, stat, .. } = self.wait_for_znode(path).await;
+        Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }
+    }
+
     /// Waits until the mirror shows this data version.
     pub async fn wait_for_version(&self, path: &str, version: i32) {
         let (parent, name) = path.rsplit_once('/').expect("an absolute path");
         let parent = if parent.is_empty() { "/" } else { parent };
         let address = format!("/clusters/{CLUSTER}/children?limit=10000&path={}", encode_query(parent));
-        eventually(&format!("version {version} of {path} is mirrored"), TIMEOUT, async || {
-            let siblings: Option<Page<Child>> = self.get_optional(&address).await;
-            let found = siblings.into_iter().flat_map(|page| page.items).find(|child| child.name == name);
-            match found.map(|child| child.version) {
-                Some(found) if found == version => Ok(()),
-                other => Err(other),
-            }
-        })
-        .await;
+        let has_version = |child: &Child| child.name == name && child.version == version;
+        self.wait_for_json(&address, |page: &Page<Child>| page.items.iter().any(has_version)).await;
     }
 
     pub async fn children(&self, path: &str) -> Vec<Child> {
@@ -196,21 +245,38 @@ impl Console {
         self.get_json("/audit?limit=1000").await
     }
 
-    pub async fn plan(&self, action: &Action) -> Result<Plan, Box<Problem>> {
+    pub async fn plan(&self, action: &Action) -> ApiResult<Plan> {
         self.post(&format!("/clusters/{CLUSTER}/plans"), action).await.result()
     }
 
-    pub async fn execute(
-        &self,
-        digest: &str,
-        execute: &ExecuteRequest,
-    ) -> Result<ExecutionResult, Box<Problem>> {
-        self.post(&format!("/clusters/{CLUSTER}/plans/{digest}/execute"), execute).await.result()
+    /// Retries until the mirror shows the znodes that the action needs.
+    pub async fn wait_for_plan(&self, action: &Action) -> Plan {
+        eventually("the action can be planned", TIMEOUT, async || self.plan(action).await).await
+    }
+
+    /// For tests that spawn the request, because the console is killed before it responds.
+    pub fn execution_request(&self, digest: &str, body: &ExecuteRequest) -> reqwest::RequestBuilder {
+        let path = format!("/clusters/{CLUSTER}/plans/{digest}/execute");
+        self.request("POST", &path).headers(self.site_headers()).json(body)
+    }
+
+    /// Like [`Self::execute`], but returns the raw reply.
+    pub async fn post_execution(&self, digest: &str, body: &ExecuteRequest) -> Reply {
+        self.send(self.execution_request(digest, body)).await
+    }
+
+    /// Like [`Self::execute_plan`], but returns the raw reply.
+    pub async fn post_confirmation(&self, plan: &Plan, key: &str) -> Reply {
+        self.post_execution(&plan.digest, &confirmation(&plan.confirm.expected, key)).await
+    }
+
+    pub async fn execute(&self, digest: &str, body: &ExecuteRequest) -> ApiResult<ExecutionResult> {
+        self.post_execution(digest, body).await.result()
     }
 
     /// Confirms and executes a plan. `key` is the idempotency key.
-    pub async fn execute_plan(&self, plan: &Plan, key: &str) -> Result<ExecutionResult, Box<Problem>> {
-        self.execute(&plan.digest, &confirmation(&plan.confirm.expected, key)).await
+    pub async fn execute_plan(&self, plan: &Plan, key: &str) -> ApiResult<ExecutionResult> {
+        self.post_confirmation(plan, key).await.result()
     }
 
     /// Plans and executes an action, which must succeed.
@@ -222,15 +288,11 @@ impl Console {
         (plan, executed)
     }
 
-    pub async fn plan_bulk(&self, request: &BulkRequest) -> Result<BulkPlan, Box<Problem>> {
+    pub async fn plan_bulk(&self, request: &impl Serialize) -> ApiResult<BulkPlan> {
         self.post(&format!("/clusters/{CLUSTER}/bulk"), request).await.result()
     }
 
-    pub async fn start_bulk(
-        &self,
-        digest: &str,
-        execute: &ExecuteRequest,
-    ) -> Result<BulkProgress, Box<Problem>> {
+    pub async fn start_bulk(&self, digest: &str, execute: &ExecuteRequest) -> ApiResult<BulkProgress> {
         self.post(&format!("/clusters/{CLUSTER}/bulk/{digest}/execute"), execute).await.result()
     }
 
@@ -275,14 +337,8 @@ pub fn confirmation(expected: &str, key: &str) -> ExecuteRequest {
     }
 }
 
-/// Encodes a value for a query string.
 pub fn encode_query(text: &str) -> String {
-    text.bytes().fold(String::new(), |mut encoded, byte| {
-        if byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-        encoded
-    })
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
