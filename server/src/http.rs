@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::{from_extractor_with_state, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
@@ -48,6 +48,7 @@ pub use problem::Problem;
 
 use self::openapi::Routes;
 use crate::app::App;
+use crate::auth::Principal;
 use crate::stream::Streams;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -136,6 +137,7 @@ async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
 }
 
 pub fn router(app: App) -> Router {
+    let require_principal = || from_extractor_with_state::<Principal, _>(app.clone());
     let api = protected_routes()
         .router
         .layer(Extension(Arc::new(Streams::default())))
@@ -144,7 +146,7 @@ pub fn router(app: App) -> Router {
         .fallback(unknown_route)
         .method_not_allowed_fallback(method_not_allowed)
         // Without authentication, even the existence of routes is not revealed.
-        .layer(from_fn(middleware::require_principal));
+        .layer(require_principal());
     let open = Router::new()
         .nest("/api/v1", public_routes().router)
         .route("/oidc/start", get(login::oidc_start))
@@ -153,8 +155,7 @@ pub fn router(app: App) -> Router {
         .method_not_allowed_fallback(method_not_allowed)
         .layer(RequestBodyLimitLayer::new(MAX_LOGIN_BYTES))
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT));
-    let metrics =
-        Router::new().route("/metrics", get(metrics::metrics)).layer(from_fn(middleware::require_principal));
+    let metrics = Router::new().route("/metrics", get(metrics::metrics)).layer(require_principal());
     let base_path = app.config.listen.base_path.clone();
     let router = Router::new()
         .nest("/api/v1", api)

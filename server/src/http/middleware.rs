@@ -34,7 +34,7 @@ pub(super) struct RequestIdentity {
     pub(super) principal: Result<Principal, Refusal>,
 }
 
-/// Identifies the caller. Requests without a valid identity pass, see [`require_principal`].
+/// Identifies the caller. Requests without a valid identity pass; the extractor of [`Principal`] refuses them.
 pub(super) async fn identify(State(app): State<App>, mut request: Request, next: Next) -> Response {
     let Some(ConnectInfo(peer)) = request.extensions().get::<ConnectInfo<SocketAddr>>().copied() else {
         tracing::error!("a request has no client address");
@@ -54,15 +54,6 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
     });
     request.extensions_mut().insert(RequestIdentity { address, principal });
     next.run(request).await
-}
-
-/// Refuses requests that are not authenticated.
-pub(super) async fn require_principal(request: Request, next: Next) -> Response {
-    match request.extensions().get::<RequestIdentity>().map(|identity| &identity.principal) {
-        Some(Ok(_)) => next.run(request).await,
-        Some(Err(refusal)) => Problem::from(refusal.clone()).into_response(),
-        None => Problem::internal().into_response(),
-    }
 }
 
 /// Adds security headers to every response.
