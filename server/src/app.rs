@@ -83,7 +83,7 @@ impl AppState {
         self.audit.record_if_denied(principal, kind, None, None, permit).await
     }
 
-    /// Frees the restricted revisions that nobody reads any more.
+    /// Frees unused restricted revisions once a minute.
     pub async fn drop_unused_revisions(self: Arc<Self>) {
         let mut minutes = tokio::time::interval(Duration::from_secs(60));
         while self.stop.run_until_cancelled(minutes.tick()).await.is_some() {
@@ -266,27 +266,21 @@ impl VisibleCluster {
         Ok(LockTimeline { long_wait_ms: Some(long_wait_ms), ..timeline })
     }
 
-    /// The newest revision, after a short wait for the session information that a view needs.
-    pub async fn revision_with_session_info(&self, view: &View) -> Arc<VisibleRevision> {
-        self.cluster.refresh_session_info(view).await;
-        self.revision()
-    }
-
-    /// The same, or the revision at a time in the past.
+    /// Like [`Self::revision_at`], but waits briefly for the session details that a view of the present needs.
     pub async fn revision_for(
         &self,
         view: &View,
         at: Option<Timestamp>,
     ) -> Result<Arc<VisibleRevision>, Refusal> {
-        match at {
-            Some(_) => self.revision_at(at).await,
-            None => Ok(self.revision_with_session_info(view).await),
+        if at.is_none() {
+            self.cluster.refresh_session_info(view).await;
         }
+        self.revision_at(at).await
     }
 
-    /// Asks the servers for the session information that a view needs, without waiting for it.
-    pub fn request_session_info(&self, view: &View) {
-        self.cluster.session_info.request(view);
+    /// Requests the details of all sessions without waiting for them.
+    pub fn request_sessions(&self) {
+        self.cluster.session_info.request_sessions();
     }
 
     pub fn stats(&self) -> MirrorStats {

@@ -35,7 +35,7 @@ pub(super) async fn list(
 ) -> Result<Json<Page<LockBody>>, Problem> {
     let limit = parse_limit(query.limit, 500)?;
     if query.at.is_none() {
-        cluster.request_session_info(&View::Locks { query: String::new(), sort: query.sort, limit: 1 });
+        cluster.request_sessions();
     }
     let revision = cluster.revision_at(query.at).await?;
     let positions = revision.lock_positions(&query.q, query.sort);

@@ -64,9 +64,9 @@ pub(super) async fn get(
 }
 
 /// How each server answered when it was asked for its sessions.
-pub(super) async fn sources(cluster: VisibleCluster) -> Json<Vec<SessionSource>> {
+pub(super) async fn sources(cluster: VisibleCluster) -> Result<Json<Vec<SessionSource>>, Problem> {
     let view = View::Sessions { query: String::new(), limit: 1 };
-    Json(cluster.revision_with_session_info(&view).await.session_sources().to_vec())
+    Ok(Json(cluster.revision_for(&view, None).await?.session_sources().to_vec()))
 }
 
 pub(super) async fn waits(

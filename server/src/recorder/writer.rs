@@ -13,7 +13,7 @@ use zooscope_model::{RecordedChanges, Revision, ZnodeChange, views};
 use zooscope_protocol::history::{ContenderEnd, RecordingGap};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{
-    ClusterStatus, Event, EventKind, PathPattern, Queue, SessionId, Timestamp, View, ZnodePath, Zxid,
+    ClusterStatus, Event, EventKind, PathPattern, Queue, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 use super::Recorder;
@@ -201,7 +201,7 @@ impl RecordingThread {
         let is_live = self.newest.info.status == ClusterStatus::Live;
         if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
             // For the addresses of clients.
-            self.session_info.request(&View::Sessions { query: String::new(), limit: 1 });
+            self.session_info.request_sessions();
         }
         let result = if self.recording.is_some() { self.commit() } else { self.resume() };
         if let Err(error) = result {

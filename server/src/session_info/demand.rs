@@ -46,6 +46,11 @@ impl Demand {
         self.request_at(view, Instant::now());
     }
 
+    /// Requests the details of all sessions, without watches.
+    pub fn request_sessions(&self) {
+        self.request_watches(None, Timestamp::default(), Instant::now());
+    }
+
     fn request_at(&self, view: &View, now: Instant) {
         let lock = match view {
             View::Sessions { .. }
