@@ -21,12 +21,7 @@ pub fn start(is_quiet: bool) {
         // Reporting that the log cannot be written would panic.
         .log_internal_errors(false);
     let json = std::env::var("ZOOSCOPE_LOG_FORMAT").is_ok_and(|format| format == "json");
-    // Tests start several servers in one process. The first one configures the log.
-    if json {
-        builder.json().try_init().ok()
-    } else {
-        builder.compact().try_init().ok()
-    };
+    if json { builder.json().init() } else { builder.compact().init() }
 }
 
 /// The error and its causes on one line.
