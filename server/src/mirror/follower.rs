@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture};
+use futures::{FutureExt as _, TryFutureExt as _};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -225,7 +225,7 @@ impl Follower {
                 }
                 () = dirty.changed(), if reading.is_none() => {
                     let paths = dirty.take(MAX_PATHS_AT_ONCE);
-                    reading = Some(reader.read_znodes(paths).map(|read| read.map(Answer::Znodes)).boxed());
+                    reading = Some(reader.read_znodes(paths).map_ok(Answer::Znodes).boxed());
                 }
                 Ok(()) = self.session_reports.changed() => {
                     let report = self.session_reports.borrow_and_update().clone();
@@ -251,8 +251,7 @@ impl Follower {
                     if reading.is_none() && dirty.is_empty() {
                         let directories = self.take_incomplete(&mut unchecked);
                         if !directories.is_empty() {
-                            let read = reader.read_children(directories);
-                            reading = Some(read.map(|read| read.map(Answer::Listings)).boxed());
+                            reading = Some(reader.read_children(directories).map_ok(Answer::Listings).boxed());
                         }
                     }
                 }

@@ -57,7 +57,7 @@ pub struct ChangeReceiver {
     events: watch::Receiver<u64>,
 }
 
-/// Changes the tree. Nobody sees a change before [`Writer::publish`].
+/// Changes the tree. Changes become visible with [`Writer::publish`].
 #[derive(Debug)]
 pub struct Writer {
     pub(super) mirror: Mirror,
@@ -94,7 +94,6 @@ pub fn create(cluster: &Cluster, limits: &Limits, thresholds: Thresholds) -> (Wr
 }
 
 impl Mirror {
-    /// The newest revision.
     pub fn current(&self) -> Arc<Revision> {
         self.revisions.borrow().clone()
     }
@@ -186,7 +185,7 @@ impl Mirror {
         });
     }
 
-    /// Sends each new revision to a recorder. One that is too slow misses some.
+    /// Sends each new revision to a recorder. A slow recorder misses revisions.
     pub fn record_to(&self, recorder: SyncSender<Arc<Revision>>) {
         self.state.recorder.set(recorder).ok();
     }
