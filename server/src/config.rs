@@ -27,7 +27,7 @@ use self::sources::Sources;
 use crate::alerts::Receiver;
 use crate::auth::policy::Policy;
 use crate::auth::settings::Auth;
-use crate::secret::{read_private_file, sha256};
+use crate::secret::{read_private_file, sha256_hex};
 
 pub use cluster::Cluster;
 pub use dead_letter::DeadLetters;
@@ -143,7 +143,7 @@ impl Config {
         if let Some(path) = sources.file.as_ref().filter(|_| sources.file_has_passwords) {
             read_private_file(path).map_err(|why| Error::value("auth.user", why))?;
         }
-        let hash = hex::encode(sha256((sources.text + &file.auth.users_text()?).as_bytes()));
+        let hash = sha256_hex((sources.text + &file.auth.users_text()?).as_bytes());
         Ok(Self { hash, ..Self::merge(flags, file)? })
     }
 

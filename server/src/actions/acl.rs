@@ -2,19 +2,18 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use futures::{StreamExt as _, stream};
+use futures::StreamExt as _;
 use sha1::{Digest as _, Sha1};
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
-use super::commit_marker::{Evidence, not_committed};
-use super::executor::{Committed, Failure, MAX_PIPELINED, Verdict};
 use super::failpoint::reach;
+use super::transaction::{Committed, Failure, Verdict, pipelined};
 use crate::audit::{AuditLog, ZnodeSnapshot};
 use crate::telemetry::error_chain;
 use crate::zookeeper::{Error, Session};
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(super) struct AclChange {
     znode: ExpectedZnode,
     /// The version before the change.
@@ -29,10 +28,9 @@ pub(super) async fn replace_acls(
     changes: &[AclChange],
     audit_id: &str,
     audit: &AuditLog,
-) -> Result<Committed, Failure> {
+) -> Verdict {
     let (mut unchanged, mut saved, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
-    let reads: Vec<_> = changes.iter().map(|change| change.clone().read_old(session.clone())).collect();
-    let mut reads = stream::iter(reads).buffered(MAX_PIPELINED);
+    let mut reads = pipelined(changes.iter().map(|change| change.read_old(session)).collect());
     for change in changes {
         let Some(old) = reads.next().await else { break };
         match old {
@@ -51,15 +49,13 @@ pub(super) async fn replace_acls(
     }
     reach("kept").await;
     reach("read_again").await;
-    let writes: Vec<_> = unchanged.iter().map(|&change| change.clone().write(session.clone())).collect();
-    let mut writes = stream::iter(writes).buffered(MAX_PIPELINED);
+    let mut writes = pipelined(unchanged.iter().map(|&change| change.write(session)).collect());
     for change in unchanged {
         let Some(written) = writes.next().await else { break };
         match written {
             Ok(()) => {}
             Err(Failure::Refused { refusal, .. }) => skipped.push((change.znode.path.clone(), refusal)),
-            // Other requests may have been lost, too.
-            Err(Failure::Unknown(_)) => return Err(Failure::Unknown(Evidence::Acls(changes.to_vec()))),
+            Err(failure) => return Err(failure),
         }
     }
     reach("committed").await;
@@ -70,7 +66,7 @@ pub(super) async fn replace_acls(
 }
 
 /// Determines which ACLs were replaced after a reply was lost.
-pub(super) async fn decide(session: &Session, changes: &[AclChange]) -> Result<Verdict, Error> {
+pub(super) async fn resolve_acls(session: &Session, changes: &[AclChange]) -> Result<Verdict, Error> {
     session.sync().await?;
     let (mut skipped, mut is_certain) = (Vec::new(), true);
     for change in changes {
@@ -90,11 +86,11 @@ pub(super) async fn decide(session: &Session, changes: &[AclChange]) -> Result<V
         skipped.push((change.znode.path.clone(), refusal));
     }
     Ok(if skipped.len() < changes.len() {
-        Verdict::Done(Committed { skipped, ..Committed::default() })
+        Ok(Committed { skipped, ..Committed::default() })
     } else if is_certain {
-        not_committed()
+        Err(Failure::not_committed())
     } else {
-        Verdict::Undecidable
+        Err(Failure::Undecidable)
     })
 }
 
@@ -119,25 +115,24 @@ impl AclChange {
         Err(acl_changed(&self.znode.path))
     }
 
-    async fn read_old(self, session: Session) -> Result<ZnodeSnapshot, Failure> {
+    async fn read_old(&self, session: &Session) -> Result<ZnodeSnapshot, Failure> {
         let (acl, stat) = session.acl_and_stat(&self.znode.path).await?;
         self.verify(&stat)?;
         // The data stays in ZooKeeper.
-        Ok(ZnodeSnapshot { path: self.znode.path, data: Vec::new(), acl, stat })
+        Ok(ZnodeSnapshot { path: self.znode.path.clone(), data: Vec::new(), acl, stat })
     }
 
-    async fn write(self, session: Session) -> Result<(), Failure> {
+    async fn write(&self, session: &Session) -> Result<(), Failure> {
         let path = &self.znode.path;
         // ZooKeeper compares only the version of the ACL, which may be the same if the znode was deleted and created again.
         let stat = session.stat(path).await?.ok_or(Error::NoNode)?;
         self.verify(&stat)?;
-        let written = session.set_acl(path, &self.acl, self.version).await;
-        match written {
+        match session.set_acl(path, &self.acl, self.version).await {
             Ok(_) => Ok(()),
             Err(error) if error.is_refusal() => Err(error.into()),
             Err(error) => {
                 tracing::warn!(error = %error_chain(&error), "the outcome is unknown");
-                Err(Failure::Unknown(Evidence::Acls(vec![self])))
+                Err(Failure::Unknown { has_marker: false })
             }
         }
     }

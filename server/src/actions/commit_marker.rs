@@ -6,39 +6,18 @@
 //!
 //! If the console is not allowed to create markers, it can only check whether the deleted znodes are gone, which is not certain.
 
-use std::time::Duration;
-
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::action::{CreateMode, ExpectedZnode};
-use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::action::CreateMode;
 
-use super::acl::{self, AclChange};
-use super::executor::{Committed, Verdict};
 use crate::clock;
-use crate::config::Cluster;
-use crate::telemetry::error_chain;
 use crate::zookeeper::{Error, Session, Write};
-
-pub(super) const LIKELY_OUTCOME: &str =
-    "the console cannot write below /zooscope/ops, so this outcome is likely, but not certain";
-pub(super) const UNKNOWABLE_OUTCOME: &str =
-    "the connection was lost, and nothing shows whether the action was executed; check the znodes";
 
 const COMMITTED: &[u8] = b"committed";
 const VOID: &[u8] = b"void";
 pub(super) const MARKER_LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
 /// How many markers are checked for their age after each action.
 const MAX_PRUNED: usize = 50;
-
-/// How to determine whether a transaction was committed.
-#[derive(Debug, Clone)]
-pub(super) enum Evidence {
-    Marker,
-    /// The znodes that the transaction deletes. If one still exists, it was not committed.
-    Znodes(Vec<ExpectedZnode>),
-    /// Requests to replace ACLs have no marker.
-    Acls(Vec<AclChange>),
-}
 
 /// The ID of an execution, in the audit log and in the name of its marker. It stays the same if the request is repeated.
 pub(super) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
@@ -95,65 +74,19 @@ fn path(id: &str) -> ZnodePath {
     parent().child(id).unwrap_or_else(|_| parent())
 }
 
-/// Determines an unknown outcome. Retries until ZooKeeper answers.
-pub(super) async fn resolve(cluster: Cluster, id: String, evidence: Evidence) -> Verdict {
-    let mut pause = Duration::from_millis(100);
-    loop {
-        match decide(&cluster, &id, &evidence).await {
-            Ok(verdict) => return verdict,
-            Err(error) => {
-                tracing::warn!(audit_id = id, error = %error_chain(&error), "cannot find out the outcome yet");
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(Duration::from_secs(5));
-            }
-        }
-    }
-}
-
-async fn decide(cluster: &Cluster, id: &str, evidence: &Evidence) -> Result<Verdict, Error> {
-    let session = Session::open(&cluster.action_access, Duration::from_secs(6)).await?;
-    match evidence {
-        Evidence::Marker => decide_by_marker(&session, id).await,
-        Evidence::Znodes(deleted) => decide_by_znodes(&session, deleted).await,
-        Evidence::Acls(changes) => acl::decide(&session, changes).await,
-    }
-}
-
-async fn decide_by_marker(session: &Session, id: &str) -> Result<Verdict, Error> {
+/// Whether a transaction was committed. If not, it never will be.
+pub(super) async fn was_committed(session: &Session, id: &str) -> Result<bool, Error> {
     if !create_parent(session).await? {
         // The parent was deleted after the transaction, and its markers with it. Retry until an administrator has created it again.
         return Err(Error::NoAuth);
     }
     match session.create(&path(id), VOID).await {
-        Ok(()) => Ok(not_committed()),
+        Ok(()) => Ok(false),
         Err(Error::NodeExists) => {
             session.sync().await?;
             let (data, _) = session.data(&path(id)).await?;
-            Ok(if data == COMMITTED { Verdict::Done(Committed::default()) } else { not_committed() })
+            Ok(data == COMMITTED)
         }
         Err(error) => Err(error),
     }
-}
-
-pub(super) fn not_committed() -> Verdict {
-    let detail = "the connection was lost before anything was changed; plan again";
-    Verdict::refused(Refusal::new(RefusalCode::Unreachable, detail))
-}
-
-/// A transaction deletes all of its znodes or none.
-async fn decide_by_znodes(session: &Session, deleted: &[ExpectedZnode]) -> Result<Verdict, Error> {
-    if deleted.is_empty() {
-        return Ok(Verdict::Undecidable);
-    }
-    session.sync().await?;
-    for znode in deleted {
-        if session.stat(&znode.path).await?.is_some_and(|stat| stat.czxid == znode.czxid) {
-            let path = &znode.path;
-            let detail = format!(
-                "the connection was lost, and `{path}` still exists, so most likely nothing was done"
-            );
-            return Ok(Verdict::refused(Refusal::new(RefusalCode::Unreachable, detail)));
-        }
-    }
-    Ok(Verdict::Done(Committed { warning: Some(LIKELY_OUTCOME.to_owned()), ..Committed::default() }))
 }

@@ -3,22 +3,24 @@
 //! Right before the transaction, a session of its own reads the planned znodes again and fails if they have changed. ZooKeeper can
 //! check data versions in a transaction, but not czxids or owners. Where these matter, the plan contains `Pin` and `Touch` steps.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::TryStreamExt as _;
 use zooscope_model::{Revision, is_item_free, plan_following};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
 use zooscope_protocol::api::{AuditEntry, AuditIdentity};
 use zooscope_protocol::{
-    Action, EventKind, Outcome, Plan, Refusal, RefusalCode, RevisionId, Stat, Step, ZnodePath,
+    Action, EventKind, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath,
 };
 
 use super::FULL_ACCESS;
-use super::acl::{AclChange, replace_acls};
-use super::commit_marker::{self, Evidence, LIKELY_OUTCOME, MARKER_LIFETIME_MS, UNKNOWABLE_OUTCOME};
+use super::acl::{AclChange, replace_acls, resolve_acls};
+use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::failpoint::reach;
-use super::transaction::{Transaction, missing_identity};
+use super::transaction::{
+    Committed, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl,
+    read_znodes,
+};
 use crate::app::{App, ClusterContext, MirroredCluster};
 use crate::audit::{AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action};
 use crate::auth::permission::affected_paths;
@@ -27,11 +29,9 @@ use crate::clock;
 use crate::config::Cluster;
 use crate::mirror::Mirror;
 use crate::telemetry::error_chain;
-use crate::zookeeper::{CommitError, Error, Read, ReadResult, Session};
+use crate::zookeeper::{CommitError, Error, Session};
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
-pub(super) const MAX_PIPELINED: usize = 16;
-const READ_BATCH_SIZE: usize = 25;
 /// How long a request waits for an unknown outcome.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits until the mirror shows the result.
@@ -41,7 +41,11 @@ const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to retry an action on an item that consumers take again and again. The plan shows this time.
 const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A plan that is being executed.
+const LIKELY_OUTCOME: &str =
+    "the console cannot write below /zooscope/ops, so this outcome is likely, but not certain";
+const UNKNOWABLE_OUTCOME: &str =
+    "the connection was lost, and nothing shows whether the action was executed; check the znodes";
+
 #[derive(Debug)]
 pub(super) struct Execution {
     pub(super) plan: Plan,
@@ -50,41 +54,6 @@ pub(super) struct Execution {
     pub(super) entry: AuditEntry,
     /// The znodes that a `restore` creates or changes, as they were before the action that it undoes.
     pub(super) restored: Vec<ZnodeSnapshot>,
-}
-
-/// How an execution ended.
-#[derive(Debug)]
-pub(super) enum Verdict {
-    Done(Committed),
-    /// Nothing was changed. Of several znodes, `path` is the one that caused the refusal.
-    Refused {
-        refusal: Refusal,
-        path: Option<ZnodePath>,
-    },
-    /// The outcome is not known yet.
-    Unknown,
-    /// The outcome will never be known.
-    Undecidable,
-}
-
-#[derive(Debug, Clone, Default)]
-pub(super) struct Committed {
-    /// Pairs of old and new paths. For znodes that did not exist before, both are the same.
-    pub(super) created: Vec<(ZnodePath, ZnodePath)>,
-    pub(super) warning: Option<String>,
-    /// Whether the holder has released the lock after a `revoke`.
-    pub(super) gone: Option<bool>,
-    /// The znodes whose ACLs were not replaced although others were.
-    pub(super) skipped: Vec<(ZnodePath, Refusal)>,
-}
-
-/// Why an attempt to commit failed.
-#[derive(Debug)]
-pub(super) enum Failure {
-    /// Nothing was changed. Of several znodes, `path` is the one that caused the refusal.
-    Refused { refusal: Refusal, path: Option<ZnodePath> },
-    /// The connection was lost during the transaction.
-    Unknown(Evidence),
 }
 
 impl Execution {
@@ -123,11 +92,12 @@ impl Execution {
 
     /// Executes the plan, and waits until the mirror shows the result.
     pub(super) async fn run(mut self, context: &ClusterContext) -> Result<ExecutionResult, Refusal> {
-        let verdict = self.execute(context).await?;
-        let (outcome, refusal, committed) = match verdict {
-            Verdict::Done(committed) => (Outcome::Done, None, committed),
-            Verdict::Refused { refusal, .. } => (Outcome::Refused, Some(refusal), Committed::default()),
-            Verdict::Unknown | Verdict::Undecidable => (Outcome::Unknown, None, Committed::default()),
+        let (outcome, refusal, committed) = match self.execute(context).await? {
+            Ok(committed) => (Outcome::Done, None, committed),
+            Err(Failure::Refused { refusal, .. }) => (Outcome::Refused, Some(refusal), Committed::default()),
+            Err(Failure::Unknown { .. } | Failure::Undecidable) => {
+                (Outcome::Unknown, None, Committed::default())
+            }
         };
         let is_visible =
             |revision: &Revision| outcome != Outcome::Done || self.is_visible(revision, &committed);
@@ -161,24 +131,16 @@ impl Execution {
         reach("reviewed").await;
         app.audit.record_intent(&self.entry, &self.plan).await?;
         reach("intent").await;
-        let verdict = match self.commit(context).await {
-            Ok(committed) => {
-                let gone = wait_for_revoke(context, &self.plan).await;
-                Verdict::Done(Committed { gone, ..committed })
+        let mut verdict = self.commit_when_free(context).await;
+        if let Ok(committed) = &mut verdict {
+            committed.gone = wait_for_revoke(context, &self.plan).await;
+        } else if let Err(Failure::Unknown { has_marker }) = verdict {
+            let action = OpenAction { entry: self.entry.clone(), plan: Some(self.plan.clone()), has_marker };
+            match tokio::time::timeout(RESOLVE_TIMEOUT, action.resolve(&cluster.config)).await {
+                Ok(resolved) => verdict = resolved,
+                Err(_) => action.resolve_later(app, cluster),
             }
-            Err(Failure::Refused { refusal, path }) => Verdict::Refused { refusal, path },
-            Err(Failure::Unknown(evidence)) => {
-                let audit_id = self.entry.audit_id.clone();
-                let resolving = commit_marker::resolve(cluster.config.clone(), audit_id, evidence.clone());
-                match tokio::time::timeout(RESOLVE_TIMEOUT, resolving).await {
-                    Ok(verdict) => verdict,
-                    Err(_) => {
-                        resolve_later(app, cluster, self.entry.clone(), evidence);
-                        Verdict::Unknown
-                    }
-                }
-            }
-        };
+        }
         record_verdict(app, cluster, &self.entry, &verdict).await;
         reach("concluded").await;
         let replaced_acls = self.plan.steps.iter().filter_map(|step| match step {
@@ -193,11 +155,11 @@ impl Execution {
     }
 
     /// Commits the plan. If consumers take its item again and again, this retries whenever the item is free.
-    async fn commit(&mut self, context: &ClusterContext) -> Result<Committed, Failure> {
+    async fn commit_when_free(&mut self, context: &ClusterContext) -> Verdict {
         let ClusterContext { app, cluster, principal } = context;
-        let session = ActionSession::open(&cluster.config).await?;
+        let session = open_session(&cluster.config).await?;
         if is_item_free(&context.mirror().current(), &self.plan.action).is_none() {
-            return session.commit(self, &app.audit).await;
+            return self.commit(&session, &app.audit).await;
         }
         let deadline = Instant::now() + FREE_ITEM_TIMEOUT;
         loop {
@@ -205,21 +167,108 @@ impl Execution {
             context.check_role()?;
             self.permit =
                 app.authorizer.transfer_permit(principal, &self.permit, affected_paths(&self.plan))?;
-            let failure = match session.commit(self, &app.audit).await {
-                Err(Failure::Refused { refusal, path })
-                    if matches!(refusal.code, RefusalCode::Taken | RefusalCode::Changed) =>
-                {
-                    Failure::Refused { refusal, path }
-                }
-                result => return result,
-            };
+            let verdict = self.commit(&session, &app.audit).await;
+            let Err(Failure::Refused { refusal, .. }) = &verdict else { return verdict };
             // Without a marker, the outcome is decided by the znodes in the log, which are those of the first attempt.
-            if !matches!(commit_marker::create_parent(&session.0).await, Ok(true)) {
-                return Err(failure);
+            if !matches!(refusal.code, RefusalCode::Taken | RefusalCode::Changed)
+                || !matches!(commit_marker::create_parent(&session).await, Ok(true))
+            {
+                return verdict;
             }
             self.plan = wait_until_free(context, &self.plan, revision, deadline).await?;
             self.update_target();
         }
+    }
+
+    /// Verifies the znodes of the plan, and commits its transaction.
+    async fn commit(&self, session: &Session, audit: &AuditLog) -> Verdict {
+        let Self { plan, permit, entry, restored } = self;
+        if !permit.covers(&entry.cluster, &affected_paths(plan)) {
+            tracing::error!(audit_id = entry.audit_id, "the permit does not cover the plan");
+            let detail = "the permit is for other paths; nothing was done";
+            return Err(Failure::refused(RefusalCode::Internal, detail));
+        }
+        if let Some(changes) = AclChange::all_of(plan) {
+            return replace_acls(session, &changes, &entry.audit_id, audit).await;
+        }
+        let znodes = read_znodes(session, plan).await?;
+        reach("read").await;
+        let has_marker = commit_marker::create_parent(session).await?;
+        reach("prepared").await;
+        let mut transaction = Transaction::build(session, plan, entry, restored, &znodes).await?;
+        if has_marker {
+            transaction.push(commit_marker::create_marker(&entry.audit_id), None);
+        } else {
+            audit.record_missing_marker(&entry.audit_id).await.map_err(Refusal::from)?;
+        }
+        self.save_changed(session, &znodes, audit).await?;
+        reach("kept").await;
+        // Other clients may have changed the znodes in the meantime.
+        transaction.verify_again(session, plan).await?;
+        reach("read_again").await;
+        match session.commit(&transaction.writes).await {
+            Ok(created) => {
+                reach("committed").await;
+                let (session, audit_id) = (session.clone(), entry.audit_id.clone());
+                tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
+                Ok(Committed {
+                    created: transaction.created_paths(plan, created),
+                    warning: (!has_marker).then(|| LIKELY_OUTCOME.to_owned()),
+                    ..Committed::default()
+                })
+            }
+            // The marker exists, so an earlier request with the same key has already reached this point.
+            Err(CommitError::Refused { index, source: Error::NodeExists })
+                if has_marker && index + 1 == transaction.writes.len() =>
+            {
+                Err(Failure::Unknown { has_marker })
+            }
+            Err(CommitError::Refused { index, source }) => Err(transaction.refusal(plan, index, &source)),
+            Err(CommitError::Failed(error)) if error.is_refusal() => Err(error.into()),
+            Err(CommitError::Failed(error)) => {
+                tracing::warn!(audit_id = entry.audit_id, error = %error_chain(&error), "the outcome is unknown");
+                Err(Failure::Unknown { has_marker })
+            }
+        }
+    }
+
+    /// Saves the znodes that the plan deletes or writes to, so that they can be restored. Deleted ephemeral znodes cannot.
+    async fn save_changed(
+        &self,
+        session: &Session,
+        znodes: &VerifiedZnodes,
+        audit: &AuditLog,
+    ) -> Result<(), Failure> {
+        if returns_items(&self.plan.action) {
+            return Ok(());
+        }
+        let mut snapshots = Vec::new();
+        for step in &self.plan.steps {
+            let (Step::Delete { path, .. } | Step::SetData { path, .. }) = step else { continue };
+            let znode = znodes.get(path).ok_or_else(missing_identity)?;
+            if znode.stat.owner().is_none() || !matches!(step, Step::Delete { .. }) {
+                snapshots.push(async move {
+                    let acl = read_acl(session, path).await?;
+                    Ok::<_, Failure>(ZnodeSnapshot {
+                        path: path.clone(),
+                        data: znode.data.clone(),
+                        acl,
+                        stat: znode.stat,
+                    })
+                });
+            }
+        }
+        if snapshots.is_empty() {
+            return Ok(());
+        }
+        let snapshots = pipelined(snapshots).try_collect().await?;
+        audit.save_snapshots(&self.entry.audit_id, snapshots).await.map_err(|error| match error {
+            AuditError::TooLarge(_) => {
+                let detail = format!("{error}, so it could not be restored; nothing was done");
+                Failure::refused(RefusalCode::DataTooLarge, detail)
+            }
+            error => Refusal::from(error).into(),
+        })
     }
 }
 
@@ -286,22 +335,70 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     })
 }
 
-/// Determines an unknown outcome in the background, because the request cannot wait for it any longer.
-fn resolve_later(app: &App, cluster: &MirroredCluster, entry: AuditEntry, evidence: Evidence) {
-    let (app, cluster) = (app.clone(), cluster.clone());
-    app.tasks.clone().spawn(async move {
-        let resolving = commit_marker::resolve(cluster.config.clone(), entry.audit_id.clone(), evidence);
-        // If the server stops, it continues after the next start.
-        if let Some(verdict) = app.stop.run_until_cancelled(resolving).await {
-            record_verdict(&app, &cluster, &entry, &verdict).await;
+/// An action whose outcome is not known, because the connection was lost or the server crashed.
+struct OpenAction {
+    entry: AuditEntry,
+    /// `None` if the plan in the audit log cannot be parsed.
+    plan: Option<Plan>,
+    has_marker: bool,
+}
+
+impl OpenAction {
+    fn resolve_later(self, app: &App, cluster: &MirroredCluster) {
+        let (app, cluster) = (app.clone(), cluster.clone());
+        app.tasks.clone().spawn(async move {
+            // If the server stops, it continues after the next start.
+            if let Some(verdict) = app.stop.run_until_cancelled(self.resolve(&cluster.config)).await {
+                record_verdict(&app, &cluster, &self.entry, &verdict).await;
+            }
+        });
+    }
+
+    /// Retries until ZooKeeper answers.
+    async fn resolve(&self, cluster: &Cluster) -> Verdict {
+        let mut pause = Duration::from_millis(100);
+        loop {
+            let error = match self.try_resolve(cluster).await {
+                Ok(verdict) => return verdict,
+                Err(error) => error_chain(&error),
+            };
+            tracing::warn!(audit_id = self.entry.audit_id, %error, "cannot find out the outcome yet");
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(Duration::from_secs(5));
         }
-    });
+    }
+
+    async fn try_resolve(&self, cluster: &Cluster) -> Result<Verdict, Error> {
+        let session = Session::open(&cluster.action_access, SESSION_TIMEOUT).await?;
+        if let Some(changes) = self.plan.as_ref().and_then(AclChange::all_of) {
+            return resolve_acls(&session, &changes).await;
+        }
+        if self.has_marker {
+            let was_committed = commit_marker::was_committed(&session, &self.entry.audit_id).await?;
+            return Ok(if was_committed { Ok(Committed::default()) } else { Err(Failure::not_committed()) });
+        }
+        // A transaction deletes all of its znodes or none.
+        let deleted: Vec<_> = self.plan.iter().flat_map(Plan::deleted_znodes).collect();
+        if deleted.is_empty() {
+            return Ok(Err(Failure::Undecidable));
+        }
+        session.sync().await?;
+        for ExpectedZnode { path, czxid, .. } in deleted {
+            if session.stat(path).await?.is_some_and(|stat| stat.czxid == *czxid) {
+                let detail = format!(
+                    "the connection was lost, and `{path}` still exists, so most likely nothing was done"
+                );
+                return Ok(Err(Failure::refused(RefusalCode::Unreachable, detail)));
+            }
+        }
+        Ok(Ok(Committed { warning: Some(LIKELY_OUTCOME.to_owned()), ..Committed::default() }))
+    }
 }
 
 /// Records how an execution ended in the audit log, the journal and the metrics.
 async fn record_verdict(app: &App, cluster: &MirroredCluster, entry: &AuditEntry, verdict: &Verdict) {
     let (outcome, detail, created) = match verdict {
-        Verdict::Done(committed) => {
+        Ok(committed) => {
             let gone = committed.gone.map(|gone| match gone {
                 true => "the holder released the lock".to_owned(),
                 false => "the holder did not release the lock in time".to_owned(),
@@ -309,19 +406,19 @@ async fn record_verdict(app: &App, cluster: &MirroredCluster, entry: &AuditEntry
             let created = committed.created.first().map(|(_, new)| new);
             ("done", committed.restriction().or(gone), created)
         }
-        Verdict::Refused { refusal, .. } => ("refused", Some(refusal.detail.clone()), None),
-        Verdict::Unknown => {
+        Err(Failure::Refused { refusal, .. }) => ("refused", Some(refusal.detail.clone()), None),
+        Err(Failure::Unknown { .. }) => {
             let detail = "the outcome is not known yet; see the next entry of this action".to_owned();
             ("unknown", Some(detail), None)
         }
-        Verdict::Undecidable => ("unknown", Some(UNKNOWABLE_OUTCOME.to_owned()), None),
+        Err(Failure::Undecidable) => ("unknown", Some(UNKNOWABLE_OUTCOME.to_owned()), None),
     };
     app.metrics.count_action(entry, outcome);
     let note = describe_action(entry, outcome);
     let path = entry.path.as_deref().and_then(|path| ZnodePath::parse(path).ok());
     cluster.mirror(FULL_ACCESS).journal().record(EventKind::Action, path, note);
     let recorded = async {
-        if let Verdict::Done(Committed { skipped, .. }) = verdict
+        if let Ok(Committed { skipped, .. }) = verdict
             && !skipped.is_empty()
         {
             let skipped = skipped.iter().map(|(path, _)| path).collect();
@@ -355,225 +452,16 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
         // Old markers may have been deleted.
         let has_marker = intent.detail.as_deref() != Some(NO_MARKER_DETAIL)
             && intent.at.millis_until(clock::now()) < MARKER_LIFETIME_MS;
-        let evidence = match plan.as_ref().and_then(AclChange::all_of) {
-            Some(changes) => Evidence::Acls(changes),
-            None if has_marker => Evidence::Marker,
-            None => Evidence::Znodes(plan.iter().flat_map(Plan::deleted_znodes).cloned().collect()),
-        };
-        resolve_later(app, cluster, intent, evidence);
+        OpenAction { entry: intent, plan, has_marker }.resolve_later(app, cluster);
     }
     Ok(())
 }
 
-/// A session with the permissions for actions.
-#[derive(Debug)]
-pub(super) struct ActionSession(Session);
-
-/// A planned znode, as it was read right before the transaction.
-#[derive(Debug)]
-pub(super) struct VerifiedZnode {
-    pub(super) expected: ExpectedZnode,
-    pub(super) data: Vec<u8>,
-    pub(super) stat: Stat,
-}
-
-impl ActionSession {
-    /// Opens a session that is up to date with the leader.
-    pub(super) async fn open(cluster: &Cluster) -> Result<Self, Failure> {
-        let session = Session::open(&cluster.action_access, SESSION_TIMEOUT).await?;
-        session.sync().await?;
-        Ok(Self(session))
-    }
-
-    /// Verifies the znodes of the plan, and commits its transaction.
-    async fn commit(&self, execution: &Execution, audit: &AuditLog) -> Result<Committed, Failure> {
-        let Execution { plan, permit, entry, .. } = execution;
-        if !permit.covers(&entry.cluster, &affected_paths(plan)) {
-            tracing::error!(audit_id = entry.audit_id, "the permit does not cover the plan");
-            let detail = "the permit is for other paths; nothing was done";
-            return Err(Refusal::new(RefusalCode::Internal, detail).into());
-        }
-        if let Some(changes) = AclChange::all_of(plan) {
-            return replace_acls(&self.0, &changes, &entry.audit_id, audit).await;
-        }
-        let znodes = self.read(plan).await?;
-        let has_marker = commit_marker::create_parent(&self.0).await?;
-        reach("prepared").await;
-        let mut transaction = Transaction::build(&self.0, execution, &znodes).await?;
-        if has_marker {
-            transaction.push(commit_marker::create_marker(&entry.audit_id), None);
-        } else {
-            audit.record_missing_marker(&entry.audit_id).await.map_err(Refusal::from)?;
-        }
-        self.save_changed(execution, &znodes, audit).await?;
-        reach("kept").await;
-        // Other clients may have changed the znodes in the meantime.
-        self.verify_again(plan, &transaction).await?;
-        reach("read_again").await;
-        match self.0.commit(&transaction.writes).await {
-            Ok(created) => {
-                reach("committed").await;
-                let (session, audit_id) = (self.0.clone(), entry.audit_id.clone());
-                tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
-                Ok(Committed {
-                    created: transaction.created_paths(plan, created),
-                    warning: (!has_marker).then(|| LIKELY_OUTCOME.to_owned()),
-                    ..Committed::default()
-                })
-            }
-            // The marker exists, so an earlier request with the same key has already reached this point.
-            Err(CommitError::Refused { index, source: Error::NodeExists })
-                if has_marker && index + 1 == transaction.writes.len() =>
-            {
-                Err(Failure::Unknown(Evidence::Marker))
-            }
-            Err(CommitError::Refused { index, source }) => Err(transaction.refusal(plan, index, &source)),
-            Err(CommitError::Failed(error)) if error.is_refusal() => Err(error.into()),
-            Err(CommitError::Failed(error)) => {
-                tracing::warn!(audit_id = entry.audit_id, error = %error_chain(&error), "the outcome is unknown");
-                Err(Failure::Unknown(match has_marker {
-                    true => Evidence::Marker,
-                    false => Evidence::Znodes(plan.deleted_znodes().cloned().collect()),
-                }))
-            }
-        }
-    }
-
-    async fn read(&self, plan: &Plan) -> Result<Vec<VerifiedZnode>, Failure> {
-        let mut znodes = Vec::with_capacity(plan.identities.len());
-        for batch in plan.identities.chunks(READ_BATCH_SIZE) {
-            let reads: Vec<Read> = batch.iter().map(|znode| Read::Data(znode.path.clone())).collect();
-            let results = self.0.read(&reads).await?;
-            for (expected, result) in batch.iter().zip(results) {
-                let (data, stat) = match result {
-                    ReadResult::Data(data, stat) => (data, stat),
-                    ReadResult::Children(_) => return Err(missing_identity()),
-                    ReadResult::Failed(error) => return Err(Failure::from(error).with_path(&expected.path)),
-                };
-                verify_identity(expected, &stat, expected.version)?;
-                znodes.push(VerifiedZnode { expected: expected.clone(), data, stat });
-            }
-        }
-        reach("read").await;
-        Ok(znodes)
-    }
-
-    /// Saves the znodes that the plan deletes or writes to, so that they can be restored. Deleted ephemeral znodes cannot.
-    async fn save_changed(
-        &self,
-        execution: &Execution,
-        znodes: &[VerifiedZnode],
-        audit: &AuditLog,
-    ) -> Result<(), Failure> {
-        if returns_items(&execution.plan.action) {
-            return Ok(());
-        }
-        let read: BTreeMap<_, _> = znodes.iter().map(|znode| (&znode.expected.path, znode)).collect();
-        let mut saved = Vec::new();
-        for step in &execution.plan.steps {
-            let (Step::Delete { path, .. } | Step::SetData { path, .. }) = step else { continue };
-            let znode = *read.get(path).ok_or_else(missing_identity)?;
-            if znode.stat.owner().is_none() || !matches!(step, Step::Delete { .. }) {
-                saved.push((path.clone(), znode.data.clone(), znode.stat));
-            }
-        }
-        if saved.is_empty() {
-            return Ok(());
-        }
-        let snapshots = saved.into_iter().map(|(path, data, stat)| {
-            let session = self.0.clone();
-            async move {
-                let acl = session.acl(&path).await.map_err(|error| Failure::from(error).with_path(&path))?;
-                Ok::<_, Failure>(ZnodeSnapshot { path, data, acl, stat })
-            }
-        });
-        let snapshots = stream::iter(snapshots).buffered(MAX_PIPELINED).try_collect().await?;
-        audit.save_snapshots(&execution.entry.audit_id, snapshots).await.map_err(|error| match error {
-            AuditError::TooLarge(_) => {
-                let detail = format!("{error}, so it could not be restored; nothing was done");
-                Refusal::new(RefusalCode::DataTooLarge, detail).into()
-            }
-            error => Refusal::from(error).into(),
-        })
-    }
-
-    async fn verify_again(&self, plan: &Plan, transaction: &Transaction) -> Result<(), Failure> {
-        // The futures own their data, because futures that borrow it would not be `Send` here.
-        let reads = plan.identities.clone().into_iter().map(|znode| {
-            let session = self.0.clone();
-            async move {
-                let stat = session.stat(&znode.path).await?;
-                let stat = stat.ok_or_else(|| Failure::from(Error::NoNode).with_path(&znode.path))?;
-                Ok::<_, Failure>((znode, stat))
-            }
-        });
-        let stats: Vec<_> = stream::iter(reads).buffered(MAX_PIPELINED).try_collect().await?;
-        stats.iter().try_for_each(|(znode, stat)| {
-            let version = transaction.touched.get(&znode.path).copied();
-            verify_identity(znode, stat, version.unwrap_or(znode.version))
-        })
-    }
-
-    /// The planned znodes that have changed, with the refusals that this causes.
-    pub(super) async fn changed_znodes(&self, plans: &[Plan]) -> Vec<(ZnodePath, Refusal)> {
-        let znodes = plans.iter().flat_map(|plan| plan.identities.iter().map(move |znode| (plan, znode)));
-        let znodes: Vec<_> = znodes.collect();
-        let stats = read_stats(&self.0, znodes.iter().map(|(_, znode)| znode.path.clone()).collect()).await;
-        let changed = znodes.into_iter().zip(stats).filter_map(|((plan, znode), stat)| {
-            let failure = match stat {
-                Ok(Some(stat)) => match AclChange::all_of(plan).as_deref() {
-                    Some([change]) => Failure::from(change.verify(&stat).err()?),
-                    _ => verify_identity(znode, &stat, znode.version).err()?,
-                },
-                Ok(None) => Error::NoNode.into(),
-                // The execution checks the znode again.
-                Err(_) => return None,
-            };
-            let Failure::Refused { refusal, .. } = failure else { return None };
-            Some((znode.path.clone(), refusal))
-        });
-        changed.collect()
-    }
-}
-
-/// Reads the stats of znodes. `None` for one that does not exist.
-pub(super) async fn read_stats(session: &Session, paths: Vec<ZnodePath>) -> Vec<Result<Option<Stat>, Error>> {
-    let reads = paths.into_iter().map(|path| {
-        let session = session.clone();
-        async move { session.stat(&path).await }
-    });
-    stream::iter(reads.collect::<Vec<_>>()).buffered(MAX_PIPELINED).collect().await
-}
-
-impl Committed {
-    /// Why less was done than requested, or why that is not certain.
-    pub(super) fn restriction(&self) -> Option<String> {
-        let skipped = self.skipped.first().map(|(path, refusal)| {
-            format!("skipped znodes: {}; the first is `{path}`: {}", self.skipped.len(), refusal.detail)
-        });
-        self.warning.clone().or(skipped)
-    }
-}
-
-impl Failure {
-    pub(super) fn with_path(self, path: &ZnodePath) -> Self {
-        match self {
-            Self::Refused { refusal, .. } => Self::Refused { refusal, path: Some(path.clone()) },
-            unknown @ Self::Unknown(_) => unknown,
-        }
-    }
-}
-
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused { refusal, path: None }
-    }
-}
-
-impl Verdict {
-    pub(super) fn refused(refusal: Refusal) -> Self {
-        Self::Refused { refusal, path: None }
-    }
+/// Opens a session that has the permissions for actions and is up to date with the leader.
+pub(super) async fn open_session(cluster: &Cluster) -> Result<Session, Error> {
+    let session = Session::open(&cluster.action_access, SESSION_TIMEOUT).await?;
+    session.sync().await?;
+    Ok(session)
 }
 
 /// Whether an action only deletes dead letters whose items return to their queue. They don't need to be saved.
@@ -583,14 +471,4 @@ fn returns_items(action: &Action) -> bool {
         Action::Batch(batch) => batch.actions.iter().all(returns_items),
         _ => false,
     }
-}
-
-pub(super) fn verify_identity(znode: &ExpectedZnode, stat: &Stat, version: i32) -> Result<(), Failure> {
-    if stat.czxid == znode.czxid && stat.owner() == znode.session && stat.version == version {
-        return Ok(());
-    }
-    let path = &znode.path;
-    let detail =
-        format!("`{path}` has changed since the plan (another czxid, owner or version); nothing was done");
-    Err(Failure::from(Refusal::new(RefusalCode::Changed, detail)).with_path(path))
 }

@@ -14,7 +14,7 @@ use super::check_live;
 use crate::app::ClusterContext;
 use crate::audit::{Filter, ZnodeSnapshot};
 use crate::clock;
-use crate::secret::sha256;
+use crate::secret::sha256_hex;
 
 /// How long to wait for an item that is about to return to its queue.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -80,7 +80,7 @@ impl ClusterContext {
             path: snapshot.path.clone(),
             czxid: snapshot.stat.czxid,
             version: snapshot.stat.version,
-            sha256: hex::encode(sha256(&snapshot.data)),
+            sha256: sha256_hex(&snapshot.data),
             size: u32::try_from(snapshot.data.len()).unwrap_or(u32::MAX),
             acl_version: snapshot.stat.aversion,
             acl: snapshot.acl.clone(),

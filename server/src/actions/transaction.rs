@@ -1,17 +1,18 @@
-//! Builds the ZooKeeper transaction of a plan. The steps `Pin` and `Touch` are executed here, before the transaction.
+//! Verifies the znodes of a plan and builds its transaction. The steps `Pin` and `Touch` are executed here, before the transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
-use zooscope_protocol::action::{CreateMode, SetData};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
+use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::{
-    AclEntry, Action, DeadLetterOrigin, Plan, Refusal, RefusalCode, Step, ZnodePath, Zxid,
+    AclEntry, Action, DeadLetterOrigin, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath, Zxid,
 };
 
-use super::executor::{Execution, Failure, MAX_PIPELINED, VerifiedZnode, verify_identity};
-use crate::secret::sha256;
+use crate::audit::ZnodeSnapshot;
+use crate::secret::sha256_hex;
 use crate::telemetry::error_chain;
-use crate::zookeeper::{Error, Session, Write};
+use crate::zookeeper::{Error, Read, ReadResult, Session, Write};
 
 /// ZooKeeper's limit of 1 MiB, less the overhead of a request.
 const MAX_REQUEST_BYTES: usize = 1024 * 1024 - 4 * 1024;
@@ -19,6 +20,130 @@ const MAX_REQUEST_BYTES: usize = 1024 * 1024 - 4 * 1024;
 const MAX_ORIGIN_BYTES: usize = 4_000;
 /// The maximum size of a write in addition to its path, data and ACL.
 const WRITE_OVERHEAD_BYTES: usize = 64;
+const MAX_PIPELINED: usize = 16;
+const READ_BATCH_SIZE: usize = 25;
+
+/// How an execution ended.
+pub(super) type Verdict = Result<Committed, Failure>;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Committed {
+    /// Pairs of old and new paths. For znodes that did not exist before, both are the same.
+    pub(super) created: Vec<(ZnodePath, ZnodePath)>,
+    pub(super) warning: Option<String>,
+    /// Whether the holder has released the lock after a `revoke`.
+    pub(super) gone: Option<bool>,
+    /// The znodes whose ACLs were not replaced although others were.
+    pub(super) skipped: Vec<(ZnodePath, Refusal)>,
+}
+
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// Nothing was changed. Of several znodes, `path` is the one that caused the refusal.
+    Refused { refusal: Refusal, path: Option<ZnodePath> },
+    /// The connection was lost, so the outcome is not known yet.
+    Unknown { has_marker: bool },
+    /// The outcome will never be known.
+    Undecidable,
+}
+
+impl Committed {
+    /// Why less was done than requested, or why that is not certain.
+    pub(super) fn restriction(&self) -> Option<String> {
+        let skipped = self.skipped.first().map(|(path, refusal)| {
+            format!("skipped znodes: {}; the first is `{path}`: {}", self.skipped.len(), refusal.detail)
+        });
+        self.warning.clone().or(skipped)
+    }
+}
+
+impl Failure {
+    pub(super) fn refused(code: RefusalCode, detail: impl Into<String>) -> Self {
+        Refusal::new(code, detail).into()
+    }
+
+    pub(super) fn not_committed() -> Self {
+        Self::refused(
+            RefusalCode::Unreachable,
+            "the connection was lost before anything was changed; plan again",
+        )
+    }
+
+    pub(super) fn with_path(self, path: &ZnodePath) -> Self {
+        match self {
+            Self::Refused { refusal, .. } => Self::Refused { refusal, path: Some(path.clone()) },
+            other => other,
+        }
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused { refusal, path: None }
+    }
+}
+
+/// The failure of a request before the transaction was sent.
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let (code, reason) = match error {
+            Error::NoNode => (RefusalCode::Changed, "the znode no longer exists"),
+            Error::BadVersion => (RefusalCode::Changed, "the znode changed at the last moment"),
+            Error::NoAuth => (RefusalCode::NoAuth, "the ACL does not allow the console to do this"),
+            Error::InvalidAcl => (RefusalCode::BadRequest, "ZooKeeper does not accept this ACL"),
+            Error::ReadOnly => (RefusalCode::Unreachable, "the server has lost its quorum and cannot write"),
+            error => {
+                tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");
+                (RefusalCode::Unreachable, "ZooKeeper does not answer")
+            }
+        };
+        Refusal::new(code, format!("{reason}; nothing was done")).into()
+    }
+}
+
+/// A planned znode, as it was read right before the transaction.
+#[derive(Debug)]
+pub(super) struct VerifiedZnode {
+    expected: ExpectedZnode,
+    pub(super) data: Vec<u8>,
+    pub(super) stat: Stat,
+}
+
+pub(super) type VerifiedZnodes = BTreeMap<ZnodePath, VerifiedZnode>;
+
+/// Reads the planned znodes. Fails if one has changed.
+pub(super) async fn read_znodes(session: &Session, plan: &Plan) -> Result<VerifiedZnodes, Failure> {
+    let mut znodes = BTreeMap::new();
+    for batch in plan.identities.chunks(READ_BATCH_SIZE) {
+        let reads: Vec<Read> = batch.iter().map(|znode| Read::Data(znode.path.clone())).collect();
+        let results = session.read(&reads).await?;
+        for (expected, result) in batch.iter().zip(results) {
+            let (data, stat) = match result {
+                ReadResult::Data(data, stat) => (data, stat),
+                ReadResult::Children(_) => return Err(missing_identity()),
+                ReadResult::Failed(error) => return Err(Failure::from(error).with_path(&expected.path)),
+            };
+            verify_identity(expected, &stat, expected.version)?;
+            znodes.insert(expected.path.clone(), VerifiedZnode { expected: expected.clone(), data, stat });
+        }
+    }
+    Ok(znodes)
+}
+
+pub(super) fn verify_identity(znode: &ExpectedZnode, stat: &Stat, version: i32) -> Result<(), Failure> {
+    if stat.czxid == znode.czxid && stat.owner() == znode.session && stat.version == version {
+        return Ok(());
+    }
+    let path = &znode.path;
+    let detail =
+        format!("`{path}` has changed since the plan (another czxid, owner or version); nothing was done");
+    Err(Failure::refused(RefusalCode::Changed, detail).with_path(path))
+}
+
+/// Sends a few requests at a time. The results are in the order of the requests.
+pub(super) fn pipelined<F: Future>(requests: Vec<F>) -> impl Stream<Item = F::Output> + Unpin {
+    stream::iter(requests).buffered(MAX_PIPELINED)
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
@@ -26,21 +151,24 @@ pub(super) struct Transaction {
     /// For each write, the index of its step in the plan.
     steps: Vec<Option<usize>>,
     /// The new data versions of the znodes that `Touch` steps have written to.
-    pub(super) touched: BTreeMap<ZnodePath, i32>,
+    touched: BTreeMap<ZnodePath, i32>,
 }
 
 impl Transaction {
     /// Checks come first, then the steps in their order, then the deletions of try-locks.
     pub(super) async fn build(
         session: &Session,
-        execution: &Execution,
-        znodes: &[VerifiedZnode],
+        plan: &Plan,
+        entry: &AuditEntry,
+        restored: &[ZnodeSnapshot],
+        znodes: &VerifiedZnodes,
     ) -> Result<Self, Failure> {
-        let plan = &execution.plan;
         let acls = read_acls(session, plan).await?;
         let acl = |path: &ZnodePath| acls.get(path).cloned().ok_or_else(missing_identity);
-        let read = |path: &ZnodePath| {
-            znodes.iter().find(|znode| znode.expected.path == *path).ok_or_else(missing_identity)
+        let read = |path: &ZnodePath| znodes.get(path).ok_or_else(missing_identity);
+        let snapshot = |path: &ZnodePath, hash: &str| {
+            let found = restored.iter().find(|saved| saved.path == *path && sha256_hex(&saved.data) == hash);
+            found.ok_or_else(missing_identity)
         };
         let (mut checks, mut body, mut unlock) = (Vec::new(), Vec::new(), Vec::new());
         let mut touched = BTreeMap::new();
@@ -84,36 +212,31 @@ impl Transaction {
                     }
                 }
                 Step::CreateOrigin { path, of, queue, prefix } => {
-                    let origin = dead_letter_origin(execution, read(of)?, queue, prefix)?;
+                    let origin = dead_letter_origin(entry, read(of)?, queue, prefix)?;
                     push(create(path, origin, Some(acl(of)?), CreateMode::Persistent));
                 }
                 Step::Create { prefix, data, acl_of, mode } => {
                     push(create(prefix, data.0.clone(), Some(acl(acl_of)?), *mode));
                 }
                 Step::SetData { path, version, sha256: expected, .. } => {
-                    let data = new_data(execution, path, expected).ok_or_else(missing_identity)?;
+                    let data = match &plan.action {
+                        Action::SetData(SetData { data, .. }) if sha256_hex(&data.0) == *expected => {
+                            data.0.clone()
+                        }
+                        _ => snapshot(path, expected)?.data.clone(),
+                    };
                     if read(path)?.data == data {
                         let detail = format!("`{path}` already has this data, so nothing was written");
-                        return Err(Refusal::new(RefusalCode::SameData, detail).into());
+                        return Err(Failure::refused(RefusalCode::SameData, detail));
                     }
                     push(Write::Data(path.clone(), *version, data));
                 }
                 // These are separate requests.
                 Step::SetAcl { .. } => return Err(missing_identity()),
                 Step::Recreate { path, sha256: expected, .. } => {
-                    let mut restored = execution.restored.iter();
-                    let snapshot = restored
-                        .find(|snapshot| {
-                            snapshot.path == *path && hex::encode(sha256(&snapshot.data)) == *expected
-                        })
-                        .ok_or_else(missing_identity)?;
-                    check_acl_complete(&snapshot.acl, path)?;
-                    push(create(
-                        path,
-                        snapshot.data.clone(),
-                        Some(snapshot.acl.clone()),
-                        CreateMode::Persistent,
-                    ));
+                    let ZnodeSnapshot { data, acl, .. } = snapshot(path, expected)?;
+                    check_acl_complete(acl, path)?;
+                    push(create(path, data.clone(), Some(acl.clone()), CreateMode::Persistent));
                 }
             }
         }
@@ -128,6 +251,16 @@ impl Transaction {
     pub(super) fn push(&mut self, write: Write, step: Option<usize>) {
         self.writes.push(write);
         self.steps.push(step);
+    }
+
+    pub(super) async fn verify_again(&self, session: &Session, plan: &Plan) -> Result<(), Failure> {
+        let reads = plan.identities.iter().map(|ExpectedZnode { path, .. }| async move {
+            session.stat(path).await?.ok_or_else(|| Failure::from(Error::NoNode).with_path(path))
+        });
+        let stats: Vec<Stat> = pipelined(reads.collect()).try_collect().await?;
+        plan.identities.iter().zip(&stats).try_for_each(|(znode, stat)| {
+            verify_identity(znode, stat, self.touched.get(&znode.path).copied().unwrap_or(znode.version))
+        })
     }
 
     fn step_of<'a>(&self, plan: &'a Plan, write: usize) -> Option<&'a Step> {
@@ -165,19 +298,8 @@ impl Transaction {
         let detail = format!(
             "the transaction would have {size} bytes, and ZooKeeper accepts {MAX_REQUEST_BYTES}; nothing was done"
         );
-        Err(Refusal::new(RefusalCode::DataTooLarge, detail).into())
+        Err(Failure::refused(RefusalCode::DataTooLarge, detail))
     }
-}
-
-/// The data that a step writes: that of the action, or that of a snapshot if it is restored.
-fn new_data(execution: &Execution, path: &ZnodePath, expected: &str) -> Option<Vec<u8>> {
-    let requested = match &execution.plan.action {
-        Action::SetData(SetData { data, .. }) => Some(&data.0),
-        _ => None,
-    };
-    let snapshots = execution.restored.iter().filter(|snapshot| snapshot.path == *path);
-    let mut known = requested.into_iter().chain(snapshots.map(|snapshot| &snapshot.data));
-    known.find(|data| hex::encode(sha256(data)) == expected).cloned()
 }
 
 fn request_bytes(write: &Write) -> usize {
@@ -206,15 +328,16 @@ async fn read_acls(session: &Session, plan: &Plan) -> Result<BTreeMap<ZnodePath,
         _ => None,
     });
     let paths: BTreeSet<ZnodePath> = steps.cloned().collect();
-    let reads = paths.into_iter().map(|path| {
-        let session = session.clone();
-        async move {
-            let acl = session.acl(&path).await.map_err(|error| Failure::from(error).with_path(&path))?;
-            check_acl_complete(&acl, &path)?;
-            Ok((path, acl))
-        }
+    let reads = paths.into_iter().map(|path| async move {
+        let acl = read_acl(session, &path).await?;
+        check_acl_complete(&acl, &path)?;
+        Ok((path, acl))
     });
-    stream::iter(reads).buffered(MAX_PIPELINED).try_collect().await
+    pipelined(reads.collect()).try_collect().await
+}
+
+pub(super) async fn read_acl(session: &Session, path: &ZnodePath) -> Result<Vec<AclEntry>, Failure> {
+    session.acl(path).await.map_err(|error| Failure::from(error).with_path(path))
 }
 
 /// ZooKeeper shows `x` instead of password hashes to clients without ADMIN permission (`FinalRequestProcessor`). A new znode with
@@ -228,17 +351,16 @@ fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure>
         "the console cannot read the complete ACL of `{path}`, which the new znode needs; give the console ADMIN permission there. \
          Nothing was done"
     );
-    Err(Failure::from(Refusal::new(RefusalCode::NoAuth, detail)).with_path(path))
+    Err(Failure::refused(RefusalCode::NoAuth, detail).with_path(path))
 }
 
 /// The data of the znode that records where a dead letter comes from. Long reasons are cut.
 fn dead_letter_origin(
-    execution: &Execution,
+    entry: &AuditEntry,
     item: &VerifiedZnode,
     queue: &ZnodePath,
     prefix: &ZnodePath,
 ) -> Result<Vec<u8>, Failure> {
-    let entry = &execution.entry;
     let mut origin = DeadLetterOrigin {
         queue: queue.clone(),
         origin: item.expected.path.clone(),
@@ -258,8 +380,7 @@ fn dead_letter_origin(
         let length = origin.reason.chars().count();
         if length <= 2 {
             let detail = "the path of the item is too long; nothing was done";
-            let refusal = Refusal::new(RefusalCode::DataTooLarge, detail);
-            return Err(Failure::from(refusal).with_path(&item.expected.path));
+            return Err(Failure::refused(RefusalCode::DataTooLarge, detail).with_path(&item.expected.path));
         }
         origin.reason = origin.reason.chars().take(length / 2).chain(['…']).collect();
     }
@@ -272,7 +393,7 @@ async fn pin(session: &Session, path: &ZnodePath, czxid: Zxid) -> Result<Write, 
         let (data, stat) = session.data(path).await?;
         if stat.czxid != czxid {
             let detail = format!("`{path}` was deleted and created again since the plan; nothing was done");
-            return Err(Refusal::new(RefusalCode::Changed, detail).into());
+            return Err(Failure::refused(RefusalCode::Changed, detail));
         }
         match session.set_data(path, &data, stat.version).await {
             Ok(stat) => return Ok(Write::Check(path.clone(), stat.version)),
@@ -282,13 +403,13 @@ async fn pin(session: &Session, path: &ZnodePath, czxid: Zxid) -> Result<Write, 
                     "the console needs WRITE permission for `{path}` to make sure that it deletes the right znode; give it the \
                      permission, or delete the znode with ZooKeeper's own client"
                 );
-                return Err(Refusal::new(RefusalCode::NoAuth, detail).into());
+                return Err(Failure::refused(RefusalCode::NoAuth, detail));
             }
             Err(error) => return Err(error.into()),
         }
     }
     let detail = format!("other clients write to `{path}` all the time; nothing was done");
-    Err(Refusal::new(RefusalCode::Changed, detail).into())
+    Err(Failure::refused(RefusalCode::Changed, detail))
 }
 
 /// The item that a step is about. The lock of an item has the same name as the item.
@@ -343,26 +464,8 @@ fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
     Refusal::new(code, format!("{reason}; nothing was done"))
 }
 
-/// The failure of a request before the transaction was sent.
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        let (code, reason) = match error {
-            Error::NoNode => (RefusalCode::Changed, "the znode no longer exists"),
-            Error::BadVersion => (RefusalCode::Changed, "the znode changed at the last moment"),
-            Error::NoAuth => (RefusalCode::NoAuth, "the ACL does not allow the console to do this"),
-            Error::InvalidAcl => (RefusalCode::BadRequest, "ZooKeeper does not accept this ACL"),
-            Error::ReadOnly => (RefusalCode::Unreachable, "the server has lost its quorum and cannot write"),
-            error => {
-                tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");
-                (RefusalCode::Unreachable, "ZooKeeper does not answer")
-            }
-        };
-        Refusal::new(code, format!("{reason}; nothing was done")).into()
-    }
-}
-
 /// A step uses a znode that the plan doesn't identify.
 pub(super) fn missing_identity() -> Failure {
     let detail = "the plan does not identify all of its znodes; nothing was done";
-    Refusal::new(RefusalCode::Internal, detail).into()
+    Failure::refused(RefusalCode::Internal, detail)
 }

@@ -22,7 +22,7 @@ use super::settings::{Auth, contains_address};
 use super::throttle::LoginThrottle;
 use super::{Principal, proxy};
 use crate::clock;
-use crate::secret::{Secret, random_id, sha256};
+use crate::secret::{Secret, random_id, sha256, sha256_hex};
 
 #[derive(Debug)]
 pub struct Authenticator {
@@ -348,7 +348,7 @@ fn settings_hash(auth: &Auth, principal: &Principal) -> String {
     let provider = auth.oidc.as_ref().map(|oidc| {
         (&oidc.issuer, &oidc.client_id, &oidc.groups_claim, &oidc.roles.by_role, &oidc.roles.approvers)
     });
-    hex::encode(sha256(&serde_json::to_vec(&(auth.mode, auth.idle, user, provider)).unwrap_or_default()))
+    sha256_hex(&serde_json::to_vec(&(auth.mode, auth.idle, user, provider)).unwrap_or_default())
 }
 
 /// The value of a cookie, unless it is missing or repeated.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use futures::StreamExt as _;
 use parking_lot::Mutex;
 use zooscope_model::{Revision, TreeLimit, Znode, acl_tree, deletable_tree, plan, views};
 use zooscope_protocol::action::{Batch, Confirmation, ExcludedZnode, Restore, ReturnPosition, SetAcl};
@@ -16,12 +17,12 @@ use zooscope_protocol::{
 
 use super::{Batching, BulkItem, BulkJob};
 use crate::actions::acl::hash_passwords;
-use crate::actions::executor::read_stats;
 use crate::actions::planner::resolve_due;
+use crate::actions::transaction::pipelined;
 use crate::app::ClusterContext;
 use crate::auth::policy::Requirements;
 use crate::auth::{Permission, Visibility, permission};
-use crate::secret::sha256;
+use crate::secret::sha256_hex;
 
 const MAX_REFUSED_LISTED: usize = 1_000;
 /// ZooKeeper's limit of 1 MiB for a transaction, less the overhead of the writes.
@@ -142,7 +143,8 @@ impl ClusterContext {
         let Some(session) = self.mirror().session() else { return Ok(BTreeMap::new()) };
         let znodes = revision.tree.subtree(&tree.path).take(SetAcl::MAX_ZNODES);
         let paths: Vec<ZnodePath> = znodes.map(|(path, _)| path).collect();
-        let stats = read_stats(&session, paths.clone()).await;
+        let stats = pipelined(paths.iter().map(|path| session.stat(path)).collect());
+        let stats: Vec<_> = stats.collect().await;
         let versions = paths.into_iter().zip(stats);
         Ok(versions.filter_map(|(path, stat)| Some((path, stat.ok()??.aversion))).collect())
     }
@@ -438,7 +440,7 @@ fn plan_digest(cluster_and_subject: (&str, &str), action: &BulkAction, items: &[
     let actions: Vec<&Action> = items.iter().map(|item| &item.action).collect();
     // These types can always be serialised.
     let json = serde_json::to_vec(&(cluster_and_subject, action, actions)).unwrap_or_default();
-    hex::encode(sha256(&json))
+    sha256_hex(&json)
 }
 
 fn effect(action: &BulkAction) -> PlanMessage {

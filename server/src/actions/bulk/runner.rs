@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use zooscope_model::{Revision, plan, plan_tree_part};
 use zooscope_protocol::action::Batch;
 use zooscope_protocol::api::ExecuteRequest;
@@ -11,12 +12,15 @@ use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkResult, BulkState};
 use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::{Batching, BulkItem, BulkJob};
+use crate::actions::acl::AclChange;
 use crate::actions::commit_marker::operation_id;
-use crate::actions::executor::{ActionSession, Execution, Verdict};
+use crate::actions::executor::{Execution, open_session};
 use crate::actions::failpoint::reach;
+use crate::actions::transaction::{Failure, pipelined, verify_identity};
 use crate::app::ClusterContext;
 use crate::audit::job_detail;
 use crate::auth::{Permit, permission};
+use crate::zookeeper::{Error, Session};
 
 /// A single unknown outcome stops the job too.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
@@ -139,7 +143,7 @@ impl BulkRun {
                 audit_id: Some(audit_id.clone()),
             };
             match verdict {
-                Ok(Verdict::Done(committed)) => {
+                Ok(Ok(committed)) => {
                     state.consecutive_failures = 0;
                     state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
                     let is_restoration = self.job.batching == Batching::Single;
@@ -167,7 +171,7 @@ impl BulkRun {
                     }
                     return Ok(postponed);
                 }
-                Ok(Verdict::Refused { refusal, path }) => {
+                Ok(Err(Failure::Refused { refusal, path })) => {
                     let Some(index) = path.and_then(|path| affected_index(&batch, &path)) else {
                         self.record_failure(state, self.paths_of(&batch), Some(audit_id), &refusal)?;
                         return Ok(postponed);
@@ -183,7 +187,7 @@ impl BulkRun {
                         revision = touched;
                     }
                 }
-                Ok(Verdict::Unknown | Verdict::Undecidable) => {
+                Ok(Err(Failure::Unknown { .. } | Failure::Undecidable)) => {
                     for path in self.paths_of(&batch) {
                         let detail = Some("the connection was lost; see the audit log".to_owned());
                         self.job.add_result(BulkResult { detail, ..result(path, BulkOutcome::Unknown) });
@@ -269,9 +273,9 @@ impl BulkRun {
             }
         });
         if !plans.is_empty()
-            && let Ok(session) = ActionSession::open(&self.context.cluster.config).await
+            && let Ok(session) = open_session(&self.context.cluster.config).await
         {
-            for (path, refusal) in session.changed_znodes(&plans).await {
+            for (path, refusal) in changed_znodes(&session, &plans).await {
                 let Some(index) = affected_index(batch, &path) else { continue };
                 batch.remove(index);
                 changed.push((path, refusal));
@@ -314,6 +318,23 @@ impl BulkRun {
             audit_id: audit_id.map(str::to_owned),
         });
     }
+}
+
+/// The planned znodes that have changed, with the refusals that this causes.
+async fn changed_znodes(session: &Session, plans: &[Plan]) -> Vec<(ZnodePath, Refusal)> {
+    let znodes = plans.iter().flat_map(|plan| plan.identities.iter().map(move |znode| (plan, znode)));
+    let checks = znodes.map(|(plan, znode)| async move {
+        // Errors are ignored, because the execution checks the znode again.
+        let stat = session.stat(&znode.path).await.ok()?;
+        let failure = match (stat, AclChange::all_of(plan).as_deref()) {
+            (None, _) => Error::NoNode.into(),
+            (Some(stat), Some([change])) => change.verify(&stat).err()?.into(),
+            (Some(stat), _) => verify_identity(znode, &stat, znode.version).err()?,
+        };
+        let Failure::Refused { refusal, .. } = failure else { return None };
+        Some((znode.path.clone(), refusal))
+    });
+    pipelined(checks.collect()).filter_map(std::future::ready).collect().await
 }
 
 /// Changed items are expected in a running queue, so they are not failures.
