@@ -20,19 +20,18 @@ use std::time::Duration;
 
 use zooscope_model::Revision;
 use zooscope_protocol::action::{Confirmation, ExecutionResult, SetData};
-use zooscope_protocol::api::{ApprovalBody, AuditEntry, ExecuteRequest, PlanBody};
+use zooscope_protocol::api::{ApprovalBody, ExecuteRequest, PlanBody};
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role};
 
 pub use approvals::{decide_approval, list_approvals};
 pub use executor::resolve_open_actions;
 
 use crate::app::ClusterContext;
-use crate::audit::new_action;
 use crate::auth::approvals::{ApprovalRequest, Approvals};
 use crate::auth::permission::{self, Permission};
 use crate::auth::policy::Requirements;
 use crate::auth::visibility::VisibleRevision;
-use crate::auth::{Justification, Permit};
+use crate::auth::{Justification, Permit, Principal};
 use crate::lease::{Lease, LeaseStore};
 use crate::mirror::Mirror;
 use bulk::BulkJobs;
@@ -177,9 +176,8 @@ impl ClusterContext {
         }
         let (permit, approved_by) = self.authorize(&plan, request).await?;
         let audit_id = commit_marker::operation_id(self.name(), &plan.digest, key);
-        let mut entry = self.audit_entry(&plan, request, &audit_id);
-        entry.detail = approved_by.map(|by| format!("approved by {by}"));
-        let execution = Execution::new(self, plan, entry, permit).await?;
+        let mut execution = Execution::new(self, plan, permit, request, &audit_id).await?;
+        execution.entry.detail = approved_by.map(|by| format!("approved by {by}"));
         Ok(execution.run(self).await?)
     }
 
@@ -246,6 +244,15 @@ impl ClusterContext {
         }
     }
 
+    /// Refuses people whose role has changed since they signed in.
+    fn check_role(&self) -> Result<(), Refusal> {
+        let Principal { name, role, .. } = &self.principal;
+        if self.app.authenticator.has_current_role(&self.principal) {
+            return Ok(());
+        }
+        Err(Refusal::new(RefusalCode::Forbidden, format!("{name} no longer has the role {role}")))
+    }
+
     /// Checks the permission for the paths that an action names.
     fn check_action(&self, action: &Action) -> Result<(), Refusal> {
         let (permissions, paths) = (Permission::for_action(action), permission::named_paths(action));
@@ -295,17 +302,6 @@ impl ClusterContext {
                 ExecutionResult { outcome: Outcome::Refused, refusal: Some(refusal), ..result }
             }
             _ => result,
-        }
-    }
-
-    /// The common part of the audit entries of an execution.
-    fn audit_entry(&self, plan: &Plan, request: &ExecuteRequest, audit_id: &str) -> AuditEntry {
-        let ticket = request.ticket.as_deref().map(str::trim).filter(|ticket| !ticket.is_empty());
-        AuditEntry {
-            cluster: self.name().to_owned(),
-            reason: Some(request.reason.trim().to_owned()),
-            ticket: ticket.map(str::to_owned),
-            ..new_action(&self.principal, audit_id, plan.action.name())
         }
     }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures::TryStreamExt as _;
 use zooscope_model::{Revision, is_item_free, plan_following};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
-use zooscope_protocol::api::{AuditEntry, AuditIdentity};
+use zooscope_protocol::api::{AuditEntry, AuditIdentity, ExecuteRequest};
 use zooscope_protocol::{
     Action, EventKind, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath,
 };
@@ -22,9 +22,9 @@ use super::transaction::{
     read_znodes,
 };
 use crate::app::{App, ClusterContext, MirroredCluster};
-use crate::audit::{AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action};
+use crate::audit::{AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action, new_action};
+use crate::auth::Permit;
 use crate::auth::permission::affected_paths;
-use crate::auth::{Permit, Principal};
 use crate::clock;
 use crate::config::Cluster;
 use crate::mirror::Mirror;
@@ -49,7 +49,7 @@ const UNKNOWABLE_OUTCOME: &str =
 #[derive(Debug)]
 pub(super) struct Execution {
     pub(super) plan: Plan,
-    pub(super) permit: Permit,
+    permit: Permit,
     /// The common part of its audit entries. Its ID is also the ID of the commit marker.
     pub(super) entry: AuditEntry,
     /// The znodes that a `restore` creates or changes, as they were before the action that it undoes.
@@ -57,13 +57,20 @@ pub(super) struct Execution {
 }
 
 impl Execution {
-    /// Completes the audit entry with the target of the plan.
     pub(super) async fn new(
         context: &ClusterContext,
         plan: Plan,
-        entry: AuditEntry,
         permit: Permit,
+        request: &ExecuteRequest,
+        audit_id: &str,
     ) -> Result<Self, Refusal> {
+        let ticket = request.ticket.as_deref().map(str::trim).filter(|ticket| !ticket.is_empty());
+        let entry = AuditEntry {
+            cluster: context.name().to_owned(),
+            reason: Some(request.reason.trim().to_owned()),
+            ticket: ticket.map(str::to_owned),
+            ..new_action(&context.principal, audit_id, plan.action.name())
+        };
         let restored = match &plan.action {
             Action::Restore(restore) => context.restorable_snapshots(restore).await?.1,
             _ => Vec::new(),
@@ -269,17 +276,6 @@ impl Execution {
             }
             error => Refusal::from(error).into(),
         })
-    }
-}
-
-impl ClusterContext {
-    /// Refuses people whose role has changed since they signed in.
-    pub(super) fn check_role(&self) -> Result<(), Refusal> {
-        let Principal { name, role, .. } = &self.principal;
-        if self.app.authenticator.has_current_role(&self.principal) {
-            return Ok(());
-        }
-        Err(Refusal::new(RefusalCode::Forbidden, format!("{name} no longer has the role {role}")))
     }
 }
 

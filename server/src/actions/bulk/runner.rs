@@ -221,12 +221,10 @@ impl BulkRun {
         let key = format!("{}/{attempt}", self.request.idempotency_key);
         let digests = format!("{}/{}", self.job.plan.digest, plan.digest);
         let audit_id = operation_id(self.context.name(), &digests, &key);
-        let mut entry = self.context.audit_entry(&plan, &self.request, &audit_id);
-        entry.detail = Some(job_detail(&self.job.plan.digest));
-        let subject = plan.subject.to_string();
-        let mut execution = Execution::new(&self.context, plan, entry, permit).await?;
+        let mut execution = Execution::new(&self.context, plan, permit, &self.request, &audit_id).await?;
+        execution.entry.detail = Some(job_detail(&self.job.plan.digest));
         if execution.restored.is_empty() {
-            execution.entry.path = Some(subject);
+            execution.entry.path = Some(execution.plan.subject.to_string());
         }
         Ok(execution)
     }
