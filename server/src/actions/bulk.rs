@@ -18,6 +18,7 @@ use zooscope_protocol::{Action, PlanMessage, Refusal, RefusalCode, Role, Timesta
 
 use super::{check_confirmation, check_live, validate};
 use crate::app::ClusterContext;
+use crate::auth::policy::Requirements;
 use crate::auth::{Justification, Permission};
 use crate::clock;
 use runner::BulkRun;
@@ -36,6 +37,7 @@ struct BulkJob {
     /// At least one.
     items: Vec<BulkItem>,
     affected_paths: BTreeSet<ZnodePath>,
+    requirements: Requirements,
     planned_at: Instant,
     progress: Mutex<Progress>,
 }
@@ -87,11 +89,11 @@ impl ClusterContext {
         let (audit, principal) = (&self.app.audit, &self.principal);
         let planned = audit.record_if_denied(principal, kind, Some(self.name()), None, planned).await;
         let visible = self.visible_revision();
-        let (job, requirements) = planned.map_err(|mut refusal| {
+        let job = planned.map_err(|mut refusal| {
             visible.redact_text(None, &mut refusal.detail);
             refusal
         })?;
-        let mut plan = job.plan.clone();
+        let (mut plan, requirements) = (job.plan.clone(), job.requirements.clone());
         if requirements.approvals > 0 {
             plan.warnings.push(PlanMessage::new("needs_approval", NO_BULK_APPROVAL));
         }
@@ -212,12 +214,9 @@ impl BulkJobs {
         let items =
             |jobs: &BTreeMap<_, Arc<BulkJob>>| jobs.values().map(|job| job.items.len()).sum::<usize>();
         while jobs.len() > MAX_JOBS || jobs.len() > 1 && items(&jobs) > MAX_ITEMS {
-            let idle = jobs.iter().filter(|(_, job)| !job.is_running());
-            let Some(oldest) = idle.min_by_key(|(_, job)| job.planned_at).map(|(digest, _)| digest.clone())
-            else {
-                break;
-            };
-            jobs.remove(&oldest);
+            let idle = jobs.values().filter(|job| !job.is_running());
+            let Some(oldest) = idle.min_by_key(|job| job.planned_at).cloned() else { break };
+            jobs.remove(&oldest.plan.digest);
         }
     }
 
@@ -294,7 +293,6 @@ impl BulkJob {
 
     fn progress(&self, after: usize, limit: usize) -> BulkProgress {
         let progress = self.progress.lock();
-        let to_u32 = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let count =
             |outcome| to_u32(progress.results.iter().filter(|result| result.outcome == outcome).count());
         let results: Vec<BulkResult> = progress.results.iter().skip(after).take(limit).cloned().collect();
@@ -318,6 +316,10 @@ impl BulkJob {
             results,
         }
     }
+}
+
+fn to_u32(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 fn already_started() -> Refusal {
@@ -367,6 +369,7 @@ mod tests {
             batching: Batching::Items,
             items: Vec::new(),
             affected_paths: BTreeSet::new(),
+            requirements: Requirements::default(),
             planned_at: Instant::now(),
             progress: Mutex::default(),
         }

@@ -15,7 +15,7 @@ use zooscope_protocol::{
     Action, Item, Plan, PlanMessage, Refusal, RefusalCode, Stat, Target, ZnodePath, Zxid,
 };
 
-use super::{Batching, BulkItem, BulkJob};
+use super::{Batching, BulkItem, BulkJob, to_u32};
 use crate::actions::acl::hash_passwords;
 use crate::actions::planner::resolve_due;
 use crate::actions::transaction::pipelined;
@@ -28,14 +28,13 @@ const MAX_REFUSED_LISTED: usize = 1_000;
 /// ZooKeeper's limit of 1 MiB for a transaction, less the overhead of the writes.
 const MAX_BATCH_BYTES: usize = 800 * 1024;
 
-/// A job without what follows from its items.
+/// The input from which a job and its plan are made.
 struct JobDraft {
     action: BulkAction,
     batching: Batching,
     subject: ZnodePath,
     items: Vec<BulkItem>,
-    /// The noun for the items in messages.
-    unit: &'static str,
+    requirements: Requirements,
     affected_paths: BTreeSet<ZnodePath>,
     refused: Vec<ExcludedZnode>,
     warnings: Vec<PlanMessage>,
@@ -43,11 +42,7 @@ struct JobDraft {
 }
 
 impl ClusterContext {
-    /// Returns also what the policy requires to start the job.
-    pub(super) async fn plan_job(
-        &self,
-        mut request: BulkRequest,
-    ) -> Result<(BulkJob, Requirements), Refusal> {
+    pub(super) async fn plan_job(&self, mut request: BulkRequest) -> Result<BulkJob, Refusal> {
         request.action = resolve_action(request.action)?;
         // Any item shows which permission and which data the action needs.
         let item = Target { path: ZnodePath::root(), czxid: Zxid(0), version: 0, session: None };
@@ -82,11 +77,7 @@ impl ClusterContext {
         })
     }
 
-    fn plan_items(
-        &self,
-        revision: &Revision,
-        request: &BulkRequest,
-    ) -> Result<(BulkJob, Requirements), Refusal> {
+    fn plan_items(&self, revision: &Revision, request: &BulkRequest) -> Result<BulkJob, Refusal> {
         let visibility = self.app.authorizer.visibility(&self.principal, self.name());
         let max_items = self.app.config.limits.bulk_items;
         let targets = select_targets(revision, &request.select, max_items, &visibility)?;
@@ -121,11 +112,17 @@ impl ClusterContext {
                 ),
             });
         };
-        let (batching, effects) = (Batching::Items, vec![effect(&action)]);
-        let unit = "items";
-        let draft =
-            JobDraft { action, batching, subject, items, unit, affected_paths, refused, warnings, effects };
-        Ok((self.new_job(draft), requirements))
+        Ok(self.new_job(JobDraft {
+            effects: vec![effect(&action)],
+            action,
+            batching: Batching::Items,
+            subject,
+            items,
+            requirements,
+            affected_paths,
+            refused,
+            warnings,
+        }))
     }
 
     /// The current versions of the ACLs that a job replaces. The mirror may not know them, because a changed ACL fires no watch.
@@ -156,7 +153,7 @@ impl ClusterContext {
         target: &Target,
         action: BulkAction,
         acl_versions: &BTreeMap<ZnodePath, i32>,
-    ) -> Result<(BulkJob, Requirements), Refusal> {
+    ) -> Result<BulkJob, Refusal> {
         let (tree, permission) = match action.for_item(target.clone()) {
             Some(Action::SetAcl(action)) => (acl_tree(revision, &action)?, Permission::SetAcl),
             _ => (deletable_tree(revision, target, TreeLimit::BULK)?, Permission::Delete),
@@ -181,23 +178,22 @@ impl ClusterContext {
             let bytes = usize::try_from(data_length).unwrap_or(0) + path.as_str().len();
             Some(BulkItem { action, bytes })
         };
-        let draft = JobDraft {
+        Ok(self.new_job(JobDraft {
             batching: Batching::Subtree,
             subject: target.path.clone(),
             // Children come before their parents.
             items: tree.znodes.iter().rev().filter_map(item).collect(),
             action,
-            unit: "znodes",
+            requirements,
             affected_paths,
             refused: Vec::new(),
             warnings: tree.warnings,
             effects: tree.effects,
-        };
-        Ok((self.new_job(draft), requirements))
+        }))
     }
 
     /// Plans to restore the transactions of an earlier job. Each is planned again right before its execution.
-    async fn plan_job_restoration(&self, job: &str) -> Result<(BulkJob, Requirements), Refusal> {
+    async fn plan_job_restoration(&self, job: &str) -> Result<BulkJob, Refusal> {
         let (authorizer, permissions) = (&self.app.authorizer, BTreeSet::from([Permission::Restore]));
         authorizer.check_anywhere(&self.principal, &permissions, self.name())?;
         let mut transactions = self.app.audit.job_transactions(job).await?;
@@ -215,33 +211,26 @@ impl ClusterContext {
             action: Action::Restore(Restore { audit_id }),
             bytes: 0,
         };
-        let draft = JobDraft {
+        Ok(self.new_job(JobDraft {
             action: BulkAction::Restore {},
             batching: Batching::Single,
             subject,
             items: transactions.into_iter().map(item).collect(),
-            unit: "transactions",
+            requirements,
             affected_paths,
             refused: Vec::new(),
             warnings: Vec::new(),
             effects: vec![effect(&BulkAction::Restore {})],
-        };
-        Ok((self.new_job(draft), requirements))
+        }))
     }
 
     fn new_job(&self, draft: JobDraft) -> BulkJob {
-        let JobDraft {
-            mut action,
-            batching,
-            subject,
-            items,
-            unit,
-            affected_paths,
-            mut refused,
-            warnings,
-            mut effects,
-        } = draft;
-        let to_u32 = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        let JobDraft { mut action, batching, items, mut refused, mut effects, .. } = draft;
+        let unit = match batching {
+            Batching::Items => "items",
+            Batching::Subtree => "znodes",
+            Batching::Single => "transactions",
+        };
         let (count, refused_count) = (to_u32(items.len()), to_u32(refused.len()));
         refused.truncate(MAX_REFUSED_LISTED);
         let batches = batching.batch_count(&items);
@@ -261,11 +250,11 @@ impl ClusterContext {
             batches,
             effects,
             action,
-            subject,
+            subject: draft.subject,
             count,
             refused,
             refused_count,
-            warnings,
+            warnings: draft.warnings,
             confirm: Confirmation { what: format!("the number of {unit}"), expected: count.to_string() },
         };
         BulkJob {
@@ -274,7 +263,8 @@ impl ClusterContext {
             plan,
             batching,
             items,
-            affected_paths,
+            affected_paths: draft.affected_paths,
+            requirements: draft.requirements,
             planned_at: Instant::now(),
             progress: Mutex::default(),
         }
@@ -429,7 +419,7 @@ impl Batching {
     fn batch_count(self, mut items: &[BulkItem]) -> u32 {
         let mut count = 0;
         while !items.is_empty() {
-            items = &items[self.next_batch(items.iter()).min(items.len())..];
+            items = &items[self.next_batch(items.iter())..];
             count += 1;
         }
         count

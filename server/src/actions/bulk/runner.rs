@@ -66,7 +66,7 @@ impl BulkRun {
             let Some(revision) = self.live_revision().await else {
                 break (BulkState::Broken, Some("the cluster was not live for a minute".to_owned()));
             };
-            let count = batching.next_batch(queue.iter().copied()).min(queue.len()).min(state.batch_limit);
+            let count = batching.next_batch(queue.iter().copied()).min(state.batch_limit);
             let batch: Vec<&BulkItem> = queue.drain(..count).collect();
             let actions = batch.iter().map(|item| item.action.clone()).collect();
             match self.run_batch(revision, actions, &mut state).await {
@@ -259,16 +259,13 @@ impl BulkRun {
         batch.retain(|action| {
             // A restoration is planned only once.
             let Some(target) = action.target() else { return true };
-            match self.plan(revision, vec![action.clone()]) {
-                Ok(plan) => {
-                    plans.push(plan);
-                    true
-                }
-                Err(refusal) => {
-                    changed.push((target.path.clone(), refusal));
-                    false
-                }
+            let planned = self.plan(revision, vec![action.clone()]);
+            let is_unchanged = planned.is_ok();
+            match planned {
+                Ok(plan) => plans.push(plan),
+                Err(refusal) => changed.push((target.path.clone(), refusal)),
             }
+            is_unchanged
         });
         if !plans.is_empty()
             && let Ok(session) = open_session(&self.context.cluster.config).await
