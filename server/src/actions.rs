@@ -27,13 +27,13 @@ pub use approvals::{decide_approval, list_approvals};
 pub use executor::resolve_open_actions;
 
 use crate::app::ClusterContext;
-use crate::auth::approvals::{ApprovalRequest, Approvals};
 use crate::auth::permission::{self, Permission};
 use crate::auth::policy::Requirements;
 use crate::auth::visibility::VisibleRevision;
 use crate::auth::{Justification, Permit, Principal};
 use crate::lease::{Lease, LeaseStore};
 use crate::mirror::Mirror;
+use approvals::{ApprovalRequest, Approvals};
 use bulk::BulkJobs;
 use executor::Execution;
 use idempotency::{IdempotencyKeys, KeyStatus};
@@ -91,12 +91,12 @@ impl Actions {
     pub fn invalidate(&self) {
         self.pending_plans.clear();
         self.bulk_jobs.invalidate();
-        self.approvals.invalidate_all();
+        self.approvals.requests.clear();
     }
 
     /// Increases when a request for approval is made, decided or used.
     pub fn approval_change_count(&self) -> u64 {
-        self.approvals.change_count()
+        self.approvals.requests.change_count()
     }
 }
 

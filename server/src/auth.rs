@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::auth::{AuthMode, Role};
 
-pub mod approvals;
 pub mod authenticator;
 pub mod authorizer;
 pub mod freeze;
