@@ -1,6 +1,5 @@
 //! The state of the server.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,9 +16,7 @@ use zooscope_protocol::{
 use crate::actions::{Actions, FullAccess};
 use crate::audit::AuditLog;
 use crate::auth::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
-use crate::auth::{
-    Authenticator, Authorizer, Justification, Permission, Permit, Principal, Visibility, root_scope,
-};
+use crate::auth::{Authenticator, Authorizer, Permission, Principal, Visibility};
 use crate::config::{Cluster, Config};
 use crate::metrics::Metrics;
 use crate::mirror::{ChangeReceiver, Mirror, MirrorStats};
@@ -75,12 +72,9 @@ impl AppState {
         principal: &Principal,
         permission: Permission,
         kind: &'static str,
-        reason: &str,
-    ) -> Result<Permit, Refusal> {
-        let justification = Justification { reason, ..Justification::default() };
-        let permissions = BTreeSet::from([permission]);
-        let permit = self.authorizer.authorize(principal, &permissions, &root_scope(), "*", &justification);
-        self.audit.record_if_denied(principal, kind, None, None, permit).await
+    ) -> Result<(), Refusal> {
+        let checked = self.authorizer.check_at(principal, permission, None, "*");
+        self.audit.record_if_denied(principal, kind, None, None, checked).await
     }
 
     /// Frees unused restricted revisions once a minute.

@@ -1,10 +1,8 @@
 //! Authentication and authorization.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use zooscope_protocol::ZnodePath;
 use zooscope_protocol::auth::{AuthMode, Role};
 
 pub mod authenticator;
@@ -83,9 +81,4 @@ impl Principal {
     pub fn authenticated_within(&self, time: Duration) -> bool {
         self.authenticated_at.is_some_and(|at| at.elapsed() <= time)
     }
-}
-
-/// The scope of permissions that are not about a znode. Rules for all paths (`/**`) apply to it.
-pub fn root_scope() -> BTreeSet<ZnodePath> {
-    BTreeSet::from([ZnodePath::root()])
 }

@@ -36,7 +36,7 @@ pub async fn decide_approval(
     if reason.chars().count() > 500 {
         return Err(Refusal::new(RefusalCode::BadRequest, "`reason` has at most 500 characters"));
     }
-    let _permit = app.authorize_change(principal, Permission::Approve, "approval", reason).await?;
+    app.authorize_change(principal, Permission::Approve, "approval").await?;
     let request = app.actions.approvals.list().into_iter().find(|request| request.id == id);
     let visible = request.and_then(|request| Some((context_of(app, principal, &request)?, request)));
     let (context, request) = visible.ok_or_else(unknown_request)?;

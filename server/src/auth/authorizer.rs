@@ -30,7 +30,7 @@ pub struct Authorizer {
 }
 
 /// The user's input to satisfy the [`Requirements`] of an action.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub struct Justification<'a> {
     pub reason: &'a str,
     pub ticket: Option<&'a str>,
@@ -183,6 +183,18 @@ impl Authorizer {
             }
         }
         Ok(requirements)
+    }
+
+    /// Checks one permission at one path. Without a path, the rules for all paths (`/**`) apply.
+    pub fn check_at(
+        &self,
+        principal: &Principal,
+        permission: Permission,
+        path: Option<&ZnodePath>,
+        cluster: &str,
+    ) -> Result<(), Refusal> {
+        let path = path.cloned().unwrap_or_else(ZnodePath::root);
+        self.check(principal, &[permission].into(), &[path].into(), cluster).map(drop)
     }
 
     /// Refuses plans that need more than the permissions at their paths.

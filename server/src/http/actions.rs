@@ -88,7 +88,7 @@ pub(super) async fn freeze(
     }
     let (permission, verb) =
         if on { (Permission::Freeze, "freeze") } else { (Permission::Unfreeze, "unfreeze") };
-    let _permit = app.authorize_change(&principal, permission, "freeze", &reason).await?;
+    app.authorize_change(&principal, permission, "freeze").await?;
     let event =
         app.audit.record_event_intent(&principal, "freeze", format!("{verb} all actions: {reason}")).await;
     // A full disk must not prevent a freeze, only its end.

@@ -2,8 +2,6 @@
 
 mod export;
 
-use std::collections::BTreeSet;
-
 use axum::Json;
 use axum::extract::{Path, State};
 use schemars::JsonSchema;
@@ -15,7 +13,7 @@ use super::Problem;
 use super::extractors::{Query, parse_limit, parse_path};
 use crate::app::App;
 use crate::audit::{AuditError, Filter};
-use crate::auth::{Permission, Principal, root_scope};
+use crate::auth::{Permission, Principal};
 use crate::telemetry::error_chain;
 pub(super) use export::export;
 
@@ -103,7 +101,7 @@ fn redact(app: &App, principal: &Principal, entry: &mut AuditEntry) {
 
 /// The subject whose entries the caller may read; `None` for all.
 fn own_subject(app: &App, principal: &Principal) -> Option<String> {
-    let all = app.authorizer.check(principal, &BTreeSet::from([Permission::ReadAudit]), &root_scope(), "*");
+    let all = app.authorizer.check_at(principal, Permission::ReadAudit, None, "*");
     all.is_err().then(|| principal.subject.clone())
 }
 

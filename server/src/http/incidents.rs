@@ -1,6 +1,5 @@
 //! Incidents and the related actions.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::Json;
@@ -18,7 +17,7 @@ use super::Problem;
 use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
 use crate::app::ClusterContext;
 use crate::audit::{Filter, describe_action};
-use crate::auth::{Permission, root_scope};
+use crate::auth::Permission;
 use crate::clock;
 use crate::recorder::IncidentRecord;
 use crate::telemetry::error_chain;
@@ -87,9 +86,7 @@ pub(super) async fn mute(
     let (app, principal, cluster) = (&context.app, &context.principal, context.name());
     let record = find(&context, &id);
     let path = record.as_ref().and_then(|record| record.finding.about.path());
-    let scope = path.map_or_else(root_scope, |path| BTreeSet::from([path.clone()]));
-    let permission = BTreeSet::from([Permission::Mute]);
-    let allowed = app.authorizer.check(principal, &permission, &scope, cluster);
+    let allowed = app.authorizer.check_at(principal, Permission::Mute, path, cluster);
     app.audit.record_if_denied(principal, "mute", Some(cluster), path, allowed).await?;
     let IncidentRecord { id: number, finding, .. } = record.as_ref().ok_or_else(unknown_incident)?;
     if minutes > MAX_MUTE_MINUTES {

@@ -1,7 +1,5 @@
 //! The built-in and the declared recipes.
 
-use std::collections::BTreeSet;
-
 use axum::Json;
 use axum::extract::{Path, State};
 use zooscope_model::{Declared, DeclaredError, built_in_recipes};
@@ -12,7 +10,7 @@ use zooscope_protocol::{Declaration, RefusalCode};
 use super::Problem;
 use super::extractors::Body;
 use crate::app::{App, ClusterContext};
-use crate::auth::{Permission, Principal, root_scope};
+use crate::auth::{Permission, Principal};
 use crate::config::recipe::to_toml;
 use crate::recipes::ChangeError;
 
@@ -37,8 +35,7 @@ pub(super) async fn try_out(
     context: ClusterContext,
     Body(declaration): Body<Declaration>,
 ) -> Result<Json<RecipeTrial>, Problem> {
-    let permission = BTreeSet::from([Permission::TryRecipe]);
-    context.app.authorizer.check(&context.principal, &permission, &root_scope(), context.name())?;
+    context.app.authorizer.check_at(&context.principal, Permission::TryRecipe, None, context.name())?;
     let (declared, toml) = validate(declaration)?;
     let revision = context.visible().revision();
     // Searching a large tree takes a while, and must not delay other requests.
@@ -91,7 +88,7 @@ async fn change(
     detail: String,
     change: impl FnOnce(&App) -> Result<(), ChangeError> + Send + 'static,
 ) -> Result<Json<RecipesBody>, Problem> {
-    let _permit = app.authorize_change(principal, Permission::DeclareRecipe, "recipe", "").await?;
+    app.authorize_change(principal, Permission::DeclareRecipe, "recipe").await?;
     let event = app.audit.record_event_intent(principal, "recipe", detail).await?;
     let own = app.clone();
     let changed =
