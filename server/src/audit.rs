@@ -32,14 +32,13 @@ use crate::config;
 use crate::storage::FileError;
 use crate::telemetry::error_chain;
 use entry::{ALL_CLUSTERS, entry_from_row, new_event};
-use redact::Redactor;
+use redact::{redact_plan, redact_snapshot};
 use store::Store;
 
 #[derive(Debug, Clone)]
 pub struct AuditLog {
     store: Arc<Store>,
-    redactor: Redactor,
-    keep_days: u32,
+    config: config::Audit,
     denial_limit: Arc<Mutex<DenialLimit>>,
 }
 
@@ -99,8 +98,7 @@ impl AuditLog {
     pub fn open(data_dir: &Path, config: &config::Audit) -> Result<Self, AuditError> {
         Ok(Self {
             store: Arc::new(Store::open(data_dir)?),
-            redactor: Redactor::new(config),
-            keep_days: config.keep_days,
+            config: config.clone(),
             denial_limit: Arc::default(),
         })
     }
@@ -111,10 +109,8 @@ impl AuditLog {
 
     /// Records an action before it starts. If this fails, the action must not start.
     pub async fn record_intent(&self, action: &AuditEntry, plan: &Plan) -> Result<(), AuditError> {
-        let mut plan = plan.clone();
-        plan.remove_password_hashes();
         // Plans can always be serialised.
-        let plan = serde_json::to_value(plan).ok().map(|plan| self.redactor.plan(plan));
+        let plan = serde_json::to_value(redact_plan(plan.clone(), &self.config)).ok();
         let entry = AuditEntry { at: clock::now(), phase: AuditPhase::Intent, plan, ..action.clone() };
         self.append(entry).await
     }
@@ -327,7 +323,8 @@ impl AuditLog {
             return Ok(None);
         }
         let snapshots = self.snapshots(audit_id).await?;
-        let snapshots = snapshots.into_iter().map(|snapshot| self.redactor.snapshot(snapshot)).collect();
+        let snapshots =
+            snapshots.into_iter().map(|snapshot| redact_snapshot(snapshot, &self.config)).collect();
         Ok(Some(AuditAction { audit_id: audit_id.to_owned(), lines, snapshots }))
     }
 
@@ -349,7 +346,7 @@ impl AuditLog {
     /// Archives old entries immediately and then once a day, until the server stops.
     pub async fn archive_daily(self, stop: CancellationToken) {
         loop {
-            let oldest = Timestamp(clock::now().0 - i64::from(self.keep_days) * DAY_MS);
+            let oldest = Timestamp(clock::now().0 - i64::from(self.config.keep_days) * DAY_MS);
             match self.run_blocking(move |store| archive::archive(store, oldest)).await {
                 Ok(Some(path)) => tracing::info!(path = %path.display(), "archived old audit entries"),
                 Ok(None) => {}
@@ -416,4 +413,4 @@ impl DenialLimit {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

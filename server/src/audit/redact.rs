@@ -1,104 +1,133 @@
 //! Removes znode data from the log, according to `[audit]` in the configuration: data of masked znodes entirely, other data after its
 //! first bytes.
 
-use serde_json::Value;
+use zooscope_protocol::action::{Batch, Create, ExpectedZnode, Put, SetData};
 use zooscope_protocol::api::AuditSnapshot;
-use zooscope_protocol::{AclEntry, Bytes, PathPattern, ZnodePath};
+use zooscope_protocol::{AclEntry, Action, Bytes, Plan, Step, ZnodePath};
 
 use super::store::ZnodeSnapshot;
-use crate::config;
+use crate::auth::permission::plan_paths;
+use crate::config::Audit;
 
 /// Replaces texts that may contain masked data.
 const MASKED: &str = "(masked)";
 
-#[derive(Debug, Clone)]
-pub(super) struct Redactor {
-    masks: Vec<PathPattern>,
-    data_bytes: usize,
+pub(super) fn redact_snapshot(snapshot: ZnodeSnapshot, config: &Audit) -> AuditSnapshot {
+    let ZnodeSnapshot { path, mut data, mut acl, stat } = snapshot;
+    let masked = is_masked(&path, config);
+    let length = data.len();
+    data.truncate(if masked { 0 } else { config.data_bytes });
+    let truncated = data.len() < length;
+    acl.iter_mut().for_each(AclEntry::remove_password_hash);
+    AuditSnapshot { path, data: Bytes(data), truncated, masked, acl, stat }
 }
 
-impl Redactor {
-    pub(super) fn new(config: &config::Audit) -> Self {
-        Self { masks: config.masks.clone(), data_bytes: config.data_bytes }
-    }
-
-    pub(super) fn plan(&self, mut plan: Value) -> Value {
-        let is_masked = !self.masks.is_empty() && self.mentions_masked_path(&plan);
-        self.truncate_data(&mut plan, is_masked);
-        plan
-    }
-
-    pub(super) fn snapshot(&self, snapshot: ZnodeSnapshot) -> AuditSnapshot {
-        let ZnodeSnapshot { path, mut data, mut acl, stat } = snapshot;
-        let masked = self.is_masked(&path);
-        let length = data.len();
-        data.truncate(if masked { 0 } else { self.data_bytes });
-        let truncated = data.len() < length;
-        acl.iter_mut().for_each(AclEntry::remove_password_hash);
-        AuditSnapshot { path, data: Bytes(data), truncated, masked, acl, stat }
-    }
-
-    fn is_masked(&self, path: &ZnodePath) -> bool {
-        self.masks.iter().any(|mask| mask.covers(path))
-    }
-
-    fn mentions_masked_path(&self, value: &Value) -> bool {
-        match value {
-            Value::String(text) => ZnodePath::parse(text).is_ok_and(|path| self.is_masked(&path)),
-            // Base64 can look like a path.
-            Value::Object(fields) => {
-                fields.iter().any(|(key, value)| key != "data" && self.mentions_masked_path(value))
-            }
-            Value::Array(items) => items.iter().any(|item| self.mentions_masked_path(item)),
-            _ => false,
+/// Truncates data and client names, which were read from data. If a path of the plan is masked, removes them and all sentences.
+pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
+    plan.remove_password_hashes();
+    let masked = plan_paths(&plan)
+        .chain([&plan.subject])
+        .chain(plan.identities.iter().map(|znode| &znode.path))
+        .chain(plan.excluded.iter().map(|znode| &znode.path))
+        .any(|path| is_masked(path, config));
+    // Whole groups of base64.
+    let data_bytes = if masked { 0 } else { config.data_bytes.next_multiple_of(3) };
+    let mask = |text: &mut String| {
+        if masked {
+            MASKED.clone_into(text);
+        }
+    };
+    // The patterns name every field, so that a new one is not forgotten here.
+    let Plan {
+        action,
+        steps,
+        guards,
+        warnings,
+        effects,
+        identities,
+        excluded: _,
+        digest: _,
+        subject: _,
+        confirm: _,
+    } = &mut plan;
+    truncate_data(action, data_bytes);
+    for step in steps {
+        match step {
+            Step::Create { data, prefix: _, acl_of: _, mode: _ } => data.0.truncate(data_bytes),
+            // The hash of a short secret could be cracked offline.
+            Step::SetData { sha256, path: _, version: _, size: _ }
+            | Step::Recreate { sha256, path: _, size: _ } => mask(sha256),
+            Step::Pin { path: _, czxid: _ }
+            | Step::Touch { path: _, version: _ }
+            | Step::Delete { path: _, version: _ }
+            | Step::RequestRelease { path: _, version: _ }
+            | Step::Check { path: _, version: _ }
+            | Step::TryLock { path: _ }
+            | Step::Move { from: _, prefix: _ }
+            | Step::Rename { from: _, path: _ }
+            | Step::CreateDirectory { path: _, acl_of: _ }
+            | Step::CreateOrigin { path: _, of: _, queue: _, prefix: _ }
+            | Step::SetAcl { path: _, acl_version: _, acl: _ } => {}
         }
     }
-
-    /// Truncates data and client names, which were read from data. If a path of the plan is masked, removes them and all sentences.
-    fn truncate_data(&self, value: &mut Value, is_masked: bool) {
-        match value {
-            Value::Object(fields) => fields.iter_mut().for_each(|(key, value)| match (key.as_str(), value) {
-                ("data", Value::String(base64)) => {
-                    // Base64 can be cut after any multiple of four characters.
-                    let length = if is_masked { 0 } else { self.data_bytes.div_ceil(3) * 4 };
-                    if base64.is_char_boundary(length) {
-                        base64.truncate(length);
-                    }
-                }
-                // The hash of a short secret could be cracked offline.
-                ("identity" | "sentence" | "sha256", Value::String(text)) if is_masked => {
-                    MASKED.clone_into(text);
-                }
-                ("identity", Value::String(text)) => {
-                    text.truncate(text.floor_char_boundary(self.data_bytes));
-                }
-                (_, value) => self.truncate_data(value, is_masked),
-            }),
-            Value::Array(items) => items.iter_mut().for_each(|item| self.truncate_data(item, is_masked)),
-            _ => {}
+    guards.iter_mut().chain(warnings).chain(effects).for_each(|message| mask(&mut message.sentence));
+    for ExpectedZnode { identity, path: _, czxid: _, version: _, session: _, created: _ } in identities {
+        if let Some(name) = identity {
+            name.truncate(name.floor_char_boundary(config.data_bytes));
+            mask(name);
         }
     }
+    plan
+}
+
+fn truncate_data(action: &mut Action, length: usize) {
+    match action {
+        Action::Create(Create { data, .. })
+        | Action::SetData(SetData { data, .. })
+        | Action::Put(Put { data, .. }) => data.0.truncate(length),
+        Action::Batch(Batch { actions }) => {
+            actions.iter_mut().for_each(|action| truncate_data(action, length))
+        }
+        Action::Release(_)
+        | Action::Revoke(_)
+        | Action::Evict(_)
+        | Action::Cure(_)
+        | Action::Requeue(_)
+        | Action::GiveBack(_)
+        | Action::DeadLetter(_)
+        | Action::Replay(_)
+        | Action::Delete(_)
+        | Action::DeleteTree(_)
+        | Action::SetAcl(_)
+        | Action::Restore(_) => {}
+    }
+}
+
+fn is_masked(path: &ZnodePath, config: &Audit) -> bool {
+    config.masks.iter().any(|mask| mask.covers(path))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{from_value, json};
 
     use super::*;
+    use crate::audit::tests::{config, plan};
 
     #[test]
     fn plan_data_is_truncated_or_masked() {
-        let masks = vec![PathPattern::parse("/secret/**").unwrap()];
-        let redactor = Redactor::new(&config::Audit { data_bytes: 4, masks, ..config::Audit::default() });
-        let redacted = |prefix: &str| {
-            let data = "MDEyMzQ1Njc4OQ==";
-            let plan = json!({"action": {"data": data}, "steps": [{"prefix": prefix, "data": data}]});
-            let plan = redactor.plan(plan);
-            (plan["action"]["data"].clone(), plan["steps"][0]["data"].clone())
-        };
-        assert_eq!(redacted("/open/queue/entry-"), (json!("MDEyMzQ1"), json!("MDEyMzQ1")));
-        assert_eq!(redacted("/secret/queue/entry-"), (json!(""), json!("")));
-        let plan = json!({"any_new_field": ["/secret/a"], "data": "MDEy"});
-        assert_eq!(redactor.plan(plan)["data"], "");
+        for (prefix, excluded, expected) in [
+            ("/open/entry-", "/open/a", "MDEyMzQ1"),
+            ("/secret/entry-", "/open/a", ""),
+            ("/open/entry-", "/secret/a", ""),
+        ] {
+            let (mut plan, data) = (json!(plan("/open/x")), "MDEyMzQ1Njc4OQ==");
+            plan["action"] = json!({"type": "put", "queue": "/open", "data": data});
+            plan["steps"] = json!([{"op": "create", "prefix": prefix, "data": data, "acl_of": "/open"}]);
+            plan["excluded"] = json!([{"path": excluded, "code": "changed", "detail": "a client"}]);
+            let plan = json!(redact_plan(from_value(plan).unwrap(), &Audit { data_bytes: 4, ..config() }));
+            assert_eq!(plan["action"]["data"], expected);
+            assert_eq!(plan["steps"][0]["data"], expected);
+        }
     }
 }

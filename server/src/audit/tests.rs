@@ -5,12 +5,16 @@ use zooscope_protocol::{AclEntry, Stat, Zxid};
 
 use super::*;
 
-fn open(folder: &Path) -> AuditLog {
+pub(super) fn config() -> config::Audit {
     let masks = vec![zooscope_protocol::PathPattern::parse("/secret/**").unwrap()];
-    AuditLog::open(folder, &config::Audit { data_bytes: 8, masks, ..config::Audit::default() }).unwrap()
+    config::Audit { data_bytes: 8, masks, ..config::Audit::default() }
 }
 
-fn plan(path: &str) -> Plan {
+fn open(folder: &Path) -> AuditLog {
+    AuditLog::open(folder, &config()).unwrap()
+}
+
+pub(crate) fn plan(path: &str) -> Plan {
     let json = serde_json::json!({
         "digest": "d", "action": {"type": "release", "path": path, "czxid": "7", "version": 0, "session": "0x1"},
         "subject": ZnodePath::parse(path).unwrap().parent().unwrap(), "steps": [], "guards": [], "warnings": [],

@@ -141,10 +141,14 @@ pub fn named_paths(action: &Action) -> BTreeSet<ZnodePath> {
     with_parents(action_paths(action))
 }
 
-/// The paths that a plan reads, checks or writes, with their parents.
+/// The paths that a plan reads, checks or writes.
+pub fn plan_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
+    plan.steps.iter().flat_map(step_paths).chain(action_paths(&plan.action))
+}
+
+/// The paths of a plan with their parents.
 pub fn affected_paths(plan: &Plan) -> BTreeSet<ZnodePath> {
-    let steps = plan.steps.iter().flat_map(step_paths);
-    let mut paths = with_parents(steps.chain(action_paths(&plan.action)));
+    let mut paths = with_parents(plan_paths(plan));
     paths.insert(plan.subject.clone());
     if let Action::DeleteTree(target) = &plan.action {
         paths.extend(target.path.parent());
