@@ -155,7 +155,7 @@ impl MirroredCluster {
             // Session details are published only while the cluster is connected.
             return;
         }
-        let oldest = earlier(session_info::POLL_INTERVAL);
+        let oldest = clock::ago(session_info::POLL_INTERVAL);
         let is_fresh = |revision: &Revision| {
             let report = &revision.session_report;
             let watches = match view {
@@ -170,7 +170,7 @@ impl MirroredCluster {
     /// Queries the watches of the locks that an action releases until they show whether the holders would react, or time is up.
     pub async fn refresh_lock_watches(&self, action: &Action) {
         let deadline = Instant::now() + Self::HOLDER_CHECK_TIMEOUT;
-        let oldest = earlier(session_info::WATCHES_INTERVAL);
+        let oldest = clock::ago(session_info::WATCHES_INTERVAL);
         let reported_at = |revision: &Revision, lock: &ZnodePath| {
             revision.session_report.watches.get(lock).map(|watches| watches.at)
         };
@@ -357,8 +357,4 @@ impl VisibleCluster {
         redact_acl(&mut acl, self.role);
         Ok((acl, stat))
     }
-}
-
-fn earlier(duration: Duration) -> Timestamp {
-    Timestamp(clock::now().0 - i64::try_from(duration.as_millis()).unwrap_or_default())
 }

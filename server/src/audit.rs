@@ -31,7 +31,7 @@ use crate::clock;
 use crate::config;
 use crate::storage::FileError;
 use crate::telemetry::error_chain;
-use entry::{ALL_CLUSTERS, entry_from_row, new_event};
+use entry::{entry_from_row, new_event};
 use redact::{redact_plan, redact_snapshot};
 use store::Store;
 
@@ -48,12 +48,7 @@ pub enum AuditError {
     #[error(transparent)]
     File(#[from] FileError),
     #[error("cannot {operation} `{path}`")]
-    Database {
-        path: PathBuf,
-        operation: &'static str,
-        #[source]
-        source: rusqlite::Error,
-    },
+    Database { path: PathBuf, operation: &'static str, source: rusqlite::Error },
     #[error(
         "`{path}` has schema version {version}: it was written by a newer version of Zooscope, so start that one"
     )]
@@ -90,8 +85,7 @@ pub fn describe_action(entry: &AuditEntry, outcome: &str) -> String {
 }
 
 const MAX_ENTRIES_PER_ACTION: usize = 1_000;
-const ARCHIVE_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
-const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Entries of actions.
 impl AuditLog {
@@ -211,7 +205,7 @@ impl AuditLog {
         kind: &str,
         detail: String,
     ) -> Result<AuditEntry, Refusal> {
-        let event = new_event(author.into(), kind, detail);
+        let event = AuditEntry { detail: Some(detail), ..new_event(author, kind, None, None) };
         self.append(event.clone()).await?;
         Ok(event)
     }
@@ -220,21 +214,19 @@ impl AuditLog {
     pub async fn record_event_outcome(&self, event: AuditEntry, error: Option<String>) {
         let outcome = if error.is_some() { "refused" } else { "done" };
         let detail = error.or_else(|| event.detail.clone());
-        if let Err(error) = self.record_outcome(&event, outcome, detail, None).await {
-            tracing::error!(audit_id = event.audit_id, error = %error_chain(&error), "an outcome is not in the audit log");
-        }
+        self.finish_event(&event, outcome, detail).await;
     }
 
     /// Records something that has already happened.
-    pub async fn record_event(
-        &self,
-        author: impl Into<Author>,
-        kind: &str,
-        detail: String,
-    ) -> Result<(), Refusal> {
-        let event = new_event(author.into(), kind, detail);
-        let detail = event.detail.clone();
-        Ok(self.record_outcome(&event, "done", detail, None).await?)
+    pub async fn record_event(&self, author: impl Into<Author>, kind: &str, detail: String) {
+        self.finish_event(&new_event(author, kind, None, None), "done", Some(detail)).await;
+    }
+
+    /// Errors are only logged, because the event cannot be undone.
+    async fn finish_event(&self, event: &AuditEntry, outcome: &str, detail: Option<String>) {
+        if let Err(error) = self.record_outcome(event, outcome, detail, None).await {
+            tracing::error!(audit_id = event.audit_id, error = %error_chain(&error), "an outcome is not in the audit log");
+        }
     }
 
     /// Records something about one cluster right before it happens, for example an export of znodes.
@@ -246,8 +238,7 @@ impl AuditLog {
         path: Option<&ZnodePath>,
         detail: String,
     ) -> Result<(), Refusal> {
-        let mut event = new_event(principal.into(), kind, String::new());
-        (event.cluster, event.path) = (cluster.to_owned(), path.map(ToString::to_string));
+        let event = new_event(principal, kind, Some(cluster), path);
         Ok(self.record_outcome(&event, "done", Some(detail), None).await?)
     }
 
@@ -260,17 +251,13 @@ impl AuditLog {
         path: Option<&ZnodePath>,
         reason: String,
     ) {
-        let mut event = new_event(author.into(), kind, String::new());
+        let event = new_event(author, kind, cluster, path);
         let Some(suppressed) = self.denial_limit.lock().admit(event.at) else { return };
         let detail = match suppressed {
             0 => reason,
             suppressed => format!("{reason}; {suppressed} earlier denials were not recorded"),
         };
-        event.cluster = cluster.unwrap_or(ALL_CLUSTERS).to_owned();
-        event.path = path.map(ToString::to_string);
-        if let Err(error) = self.record_outcome(&event, "denied", Some(detail), None).await {
-            tracing::error!(audit_id = event.audit_id, error = %error_chain(&error), "a denial is not in the audit log");
-        }
+        self.finish_event(&event, "denied", Some(detail)).await;
     }
 
     /// Returns the result, and records it if a permission is missing.
@@ -346,7 +333,7 @@ impl AuditLog {
     /// Archives old entries immediately and then once a day, until the server stops.
     pub async fn archive_daily(self, stop: CancellationToken) {
         loop {
-            let oldest = Timestamp(clock::now().0 - i64::from(self.config.keep_days) * DAY_MS);
+            let oldest = clock::ago(DAY * self.config.keep_days);
             match self.run_blocking(move |store| archive::archive(store, oldest)).await {
                 Ok(Some(path)) => tracing::info!(path = %path.display(), "archived old audit entries"),
                 Ok(None) => {}
@@ -356,7 +343,7 @@ impl AuditLog {
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(ARCHIVE_INTERVAL) => {}
+                () = tokio::time::sleep(DAY) => {}
             }
         }
     }

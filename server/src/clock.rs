@@ -11,6 +11,10 @@ pub fn now() -> Timestamp {
     Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
+pub fn ago(duration: Duration) -> Timestamp {
+    Timestamp(now().0 - i64::try_from(duration.as_millis()).unwrap_or_default())
+}
+
 /// A moment by the monotonic clock, which measures durations, and by the wall clock.
 #[derive(Debug, Clone, Copy)]
 pub struct ClockReading {

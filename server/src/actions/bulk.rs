@@ -170,7 +170,7 @@ impl ClusterContext {
         job.request_stop();
         let detail = format!("stop the bulk {digest} of `{}` in {}", job.plan.subject, self.name());
         // The job stops even if this cannot be recorded.
-        let _ = self.app.audit.record_event(&self.principal, "bulk", detail).await;
+        self.app.audit.record_event(&self.principal, "bulk", detail).await;
         Ok(self.redacted_progress(&job, 0, 0))
     }
 

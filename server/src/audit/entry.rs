@@ -9,7 +9,7 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, OptionalExtension as _, Row, Transaction};
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::api::{AuditEntry, AuditIdentity, AuditPhase};
-use zooscope_protocol::{Role, SessionId, Timestamp, Zxid};
+use zooscope_protocol::{Role, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::auth::Principal;
 use crate::clock;
@@ -46,7 +46,7 @@ impl From<&Principal> for Author {
 }
 
 /// The cluster of an entry that is about all of them.
-pub(super) const ALL_CLUSTERS: &str = "*";
+const ALL_CLUSTERS: &str = "*";
 
 /// The common part of all entries of an action.
 pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: &str) -> AuditEntry {
@@ -74,8 +74,14 @@ pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: &str) -> Audi
     }
 }
 
-pub(super) fn new_event(author: Author, kind: &str, detail: String) -> AuditEntry {
-    AuditEntry { detail: Some(detail), ..new_action(author, &random_id()[..32], kind) }
+pub(super) fn new_event(
+    author: impl Into<Author>,
+    kind: &str,
+    cluster: Option<&str>,
+    path: Option<&ZnodePath>,
+) -> AuditEntry {
+    let (cluster, path) = (cluster.unwrap_or(ALL_CLUSTERS).to_owned(), path.map(ToString::to_string));
+    AuditEntry { cluster, path, ..new_action(author, &random_id()[..32], kind) }
 }
 
 pub(super) type Hash = [u8; 32];

@@ -55,7 +55,7 @@ pub(super) async fn sign_in(
 /// A login succeeds even if the audit log cannot be written. The server's log reports that.
 async fn record_login(app: &App, principal: &Principal) {
     tracing::info!(subject = principal.subject, address = %principal.address, "user signed in");
-    app.audit.record_event(principal, "login", format!("signed in ({})", principal.mode)).await.ok();
+    app.audit.record_event(principal, "login", format!("signed in ({})", principal.mode)).await;
 }
 
 async fn start_session(app: &App, headers: &HeaderMap, principal: Principal) -> Result<Response, Problem> {
@@ -111,7 +111,7 @@ pub(super) async fn sign_out(
     if let Ok(principal @ Principal { session: Some(key), subject, .. }) = &identity.principal {
         app.authenticator.sessions.end(key);
         tracing::info!(subject, "user signed out");
-        app.audit.record_event(principal, "login", "signed out".to_owned()).await.ok();
+        app.audit.record_event(principal, "login", "signed out".to_owned()).await;
     }
     let expired =
         app.authenticator.cookies.header(&app.authenticator.cookies.session_name(), "", "Strict", Some(0));
@@ -134,7 +134,7 @@ pub(super) async fn step_up(
     }
     match app.authenticator.sign_in(&principal.name, Zeroizing::new(password), principal.address).await {
         Ok(authenticated) => {
-            app.audit.record_event(&principal, "login", "authenticated again".to_owned()).await.ok();
+            app.audit.record_event(&principal, "login", "authenticated again".to_owned()).await;
             start_session(&app, &headers, authenticated).await
         }
         Err(refusal) => {
@@ -242,7 +242,7 @@ pub(super) async fn oidc_backchannel(
     if ended > 0 {
         let detail = format!("the provider signed {subject} out of {ended} sessions");
         let author = Author::unauthenticated("the OpenID provider", address);
-        app.audit.record_event(author, "logout", detail).await.ok();
+        app.audit.record_event(author, "logout", detail).await;
     }
     Ok((StatusCode::OK, [(header::CACHE_CONTROL, "no-store")]).into_response())
 }
@@ -311,10 +311,7 @@ async fn end_own_sessions(
     let ended = app.authenticator.sessions.end_for(&principal.subject, which);
     if ended > 0 {
         tracing::info!(subject = principal.subject, address = %principal.address, ended, "user ended own sessions");
-        app.audit
-            .record_event(principal, "sign_out", format!("ended {ended} of their own sessions"))
-            .await
-            .ok();
+        app.audit.record_event(principal, "sign_out", format!("ended {ended} of their own sessions")).await;
     }
     ended
 }
