@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
-use rusqlite::Connection;
 use tokio_util::sync::CancellationToken;
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage, AuditPhase};
 use zooscope_protocol::{Plan, Refusal, RefusalCode, Timestamp, ZnodePath};
@@ -354,10 +353,9 @@ impl AuditLog {
         params: impl rusqlite::Params + Send + 'static,
     ) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = sql.to_owned();
-        let query = move |connection: &mut Connection| {
-            connection.prepare(&sql)?.query_map(params, entry_from_row)?.collect()
-        };
-        self.store.read(query).await
+        self.store
+            .read(move |reader| reader.prepare(&sql)?.query_map(params, entry_from_row)?.collect())
+            .await
     }
 
     async fn append(&self, entry: AuditEntry) -> Result<(), AuditError> {

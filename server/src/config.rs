@@ -112,11 +112,7 @@ struct File {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("config: cannot read `{path}`")]
-    Unreadable {
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
+    Unreadable { path: PathBuf, source: std::io::Error },
     /// `key` is a key of the file or a flag.
     #[error("{key}: {why}")]
     Value { key: String, why: String },

@@ -35,7 +35,6 @@ pub enum Error {
 pub struct FileError {
     pub operation: &'static str,
     pub path: PathBuf,
-    #[source]
     pub source: io::Error,
 }
 

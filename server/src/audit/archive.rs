@@ -3,12 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
-use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior, params};
+use rusqlite::{Connection, TransactionBehavior, params};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::{AuditEntry, AuditPhase};
 
 use super::AuditError;
-use super::entry::{Author, COLUMNS, Hash, insert_entry, last_entry, new_action};
+use super::entry::{Author, COLUMNS, Hash, Link, insert_entry, last_entry, new_action, query_link};
 use super::store::{self, Store};
 
 /// The kind of the entries that confirm anchors.
@@ -33,7 +33,7 @@ pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf
     Ok(Some(path))
 }
 
-fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Result<Option<(u64, Hash)>> {
+fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Result<Option<Link>> {
     // Times may not increase with the number, because the clock can be set back.
     let first_new = "SELECT min(seq) FROM log WHERE at >= ?";
     let first_new: Option<i64> = connection.query_row(first_new, [before.0], |row| row.get(0))?;
@@ -42,9 +42,7 @@ fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Resu
                     AND phase = 'outcome' AND (outcome <> 'unknown' OR intent.plan IS NULL) AND (?1 IS NULL OR seq < ?1))";
     let first_open: Option<i64> = connection.query_row(first_open, [first_new], |row| row.get(0))?;
     let end = first_new.into_iter().chain(first_open).min().unwrap_or(i64::MAX);
-    let last = "SELECT seq, hash FROM log WHERE seq < ? ORDER BY seq DESC LIMIT 1";
-    let pair = |row: &rusqlite::Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
-    connection.query_row(last, [end], pair).optional()
+    query_link(connection, "SELECT seq, hash FROM log WHERE seq < ? ORDER BY seq DESC LIMIT 1", [end])
 }
 
 fn copy(connection: &Connection, path: &Path, seq: u64) -> rusqlite::Result<()> {

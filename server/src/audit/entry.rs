@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 
 use rusqlite::types::{Value, ValueRef};
-use rusqlite::{Connection, OptionalExtension as _, Row, Transaction};
+use rusqlite::{Connection, OptionalExtension as _, Params, Row, Transaction};
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::api::{AuditEntry, AuditIdentity, AuditPhase};
 use zooscope_protocol::{Role, SessionId, Timestamp, ZnodePath, Zxid};
@@ -85,6 +85,9 @@ pub(super) fn new_event(
 }
 
 pub(super) type Hash = [u8; 32];
+
+/// A link of the hash chain: the number and hash of an entry.
+pub(super) type Link = (u64, Hash);
 
 /// The previous hash of the first entry.
 pub(super) const ZERO_HASH: Hash = [0; 32];
@@ -172,15 +175,23 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
     })
 }
 
-/// The number and hash of the newest entry, even if it is already archived.
-pub(super) fn last_entry(connection: &Connection) -> rusqlite::Result<(u64, Hash)> {
-    let read = |sql| {
-        let pair = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
-        connection.prepare_cached(sql)?.query_row([], pair).optional()
-    };
-    Ok(read("SELECT seq, hash FROM log ORDER BY seq DESC LIMIT 1")?
-        .or(read("SELECT seq, hash FROM anchor ORDER BY seq DESC LIMIT 1")?)
-        .unwrap_or((0, ZERO_HASH)))
+/// The newest entry, even if it is already archived.
+pub(super) fn last_entry(connection: &Connection) -> rusqlite::Result<Link> {
+    let newest = query_link(connection, "SELECT seq, hash FROM log ORDER BY seq DESC LIMIT 1", ())?;
+    Ok(newest.or(last_anchor(connection)?).unwrap_or((0, ZERO_HASH)))
+}
+
+pub(super) fn last_anchor(connection: &Connection) -> rusqlite::Result<Option<Link>> {
+    query_link(connection, "SELECT seq, hash FROM anchor ORDER BY seq DESC LIMIT 1", ())
+}
+
+pub(super) fn query_link(
+    connection: &Connection,
+    sql: &str,
+    params: impl Params,
+) -> rusqlite::Result<Option<Link>> {
+    let link = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
+    connection.prepare_cached(sql)?.query_row(params, link).optional()
 }
 
 pub(super) fn entry_hash<'a>(previous: &Hash, values: impl Iterator<Item = ValueRef<'a>>) -> Hash {

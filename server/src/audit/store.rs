@@ -107,17 +107,18 @@ impl Store {
         writer.query_row(sql, [audit_id], entry_from_row).optional().map_err(self.database_error("read"))
     }
 
+    /// Runs a query on a read-only connection.
     pub(super) async fn read<T: Send + 'static>(
         self: &Arc<Self>,
-        query: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
+        query: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, AuditError> {
         let permit = self.readers.clone().acquire_owned().await.map_err(|_| AuditError::Stopped)?;
         let store = self.clone();
         let result = tokio::task::spawn_blocking(move || {
             // The query continues after its caller is cancelled, so it owns the permit.
             let _permit = permit;
-            let mut reader = open_read_only(&store.path).map_err(store.database_error("open"))?;
-            query(&mut reader).map_err(store.database_error("read"))
+            let reader = open_read_only(&store.path).map_err(store.database_error("open"))?;
+            query(&reader).map_err(store.database_error("read"))
         });
         result.await.unwrap_or(Err(AuditError::Stopped))
     }
@@ -125,9 +126,8 @@ impl Store {
     pub(super) fn database_error(
         &self,
         operation: &'static str,
-    ) -> impl FnOnce(rusqlite::Error) -> AuditError + use<> {
-        let path = self.path.clone();
-        move |source| AuditError::Database { path, operation, source }
+    ) -> impl FnOnce(rusqlite::Error) -> AuditError {
+        move |source| AuditError::Database { path: self.path.clone(), operation, source }
     }
 }
 

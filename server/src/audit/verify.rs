@@ -5,11 +5,11 @@
 
 use std::path::{Path, PathBuf};
 
+use rusqlite::Connection;
 use rusqlite::types::ValueRef;
-use rusqlite::{Connection, OptionalExtension as _};
 
 use super::archive;
-use super::entry::{COLUMNS, Hash, ZERO_HASH, entry_hash};
+use super::entry::{COLUMNS, Hash, ZERO_HASH, entry_hash, last_anchor};
 use super::store::{self, snapshots_hash};
 use crate::storage::open_read_only;
 
@@ -113,11 +113,8 @@ fn check(
     let mut connection = open_read_only(path)?;
     let transaction = connection.transaction()?;
     let connection: &Connection = &transaction;
-    let anchor = "SELECT seq, hash FROM anchor ORDER BY seq DESC LIMIT 1";
-    let anchor =
-        connection.query_row(anchor, [], |row| Ok((row.get::<_, i64>(0)?, row.get(1)?))).optional()?;
-    if let Some((seq, hash)) = anchor {
-        (last.seq, last.hash) = (seq.cast_unsigned(), hash);
+    if let Some(anchor) = last_anchor(connection)? {
+        (last.seq, last.hash) = anchor;
         // The anchors of an archive are confirmed in the log.
         if !is_archive && !archive::is_recorded(connection, last.seq, &last.hash)? {
             return defect("no entry confirms that the entries before it were archived");
