@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use axum::http::HeaderMap;
+use axum::http::header::AsHeaderName;
 use zooscope_protocol::auth::{AuthMode, Role};
 
 pub mod authenticator;
@@ -80,5 +82,14 @@ impl Principal {
 
     pub fn authenticated_within(&self, time: Duration) -> bool {
         self.authenticated_at.is_some_and(|at| at.elapsed() <= time)
+    }
+}
+
+/// The value of a header, unless it is missing, repeated or not ASCII.
+pub fn single_header(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+    let mut values = headers.get_all(name).iter();
+    match (values.next(), values.next()) {
+        (Some(value), None) => value.to_str().ok(),
+        _ => None,
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::http::header::{AUTHORIZATION, AsHeaderName, COOKIE};
+use axum::http::header::{AUTHORIZATION, COOKIE};
 use axum::http::{HeaderMap, HeaderValue};
 use ipnet::IpNet;
 use parking_lot::RwLock;
@@ -20,7 +20,7 @@ use super::password::{MAX_PASSWORD_BYTES, Verifier};
 use super::sessions::Sessions;
 use super::settings::{Auth, contains_address};
 use super::throttle::LoginThrottle;
-use super::{Principal, proxy};
+use super::{Principal, proxy, single_header};
 use crate::clock;
 use crate::secret::{Secret, random_id, sha256, sha256_hex};
 
@@ -358,15 +358,6 @@ pub fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let mut values = pairs.filter(|(key, _)| *key == name).map(|(_, value)| value);
     match (values.next(), values.next()) {
         (Some(value), None) if !value.is_empty() && value.len() <= 128 => Some(value),
-        _ => None,
-    }
-}
-
-/// The value of a header, unless it is missing, repeated or not ASCII.
-pub fn single_header(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
-    let mut values = headers.get_all(name).iter();
-    match (values.next(), values.next()) {
-        (Some(value), None) => value.to_str().ok(),
         _ => None,
     }
 }

@@ -7,9 +7,8 @@ use axum::http::HeaderMap;
 use zooscope_protocol::auth::AuthMode;
 use zooscope_protocol::{Refusal, RefusalCode};
 
-use super::Principal;
-use super::authenticator::single_header;
 use super::settings::{Proxy, contains_address};
+use super::{Principal, single_header};
 
 const MAX_USER_BYTES: usize = 200;
 

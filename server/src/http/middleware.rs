@@ -12,8 +12,7 @@ use zooscope_protocol::{AuthMode, Refusal, RefusalCode, api};
 
 use super::Problem;
 use crate::app::App;
-use crate::auth::Principal;
-use crate::auth::authenticator::single_header;
+use crate::auth::{Principal, single_header};
 
 const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
