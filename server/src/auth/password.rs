@@ -1,7 +1,6 @@
 //! Argon2id password hashes. Few are computed at the same time, because each takes 19 MiB or more.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use argon2::password_hash::PasswordHasher as _;
 use argon2::password_hash::phc::PasswordHash;
@@ -114,7 +113,7 @@ pub struct Verifier {
     running: Arc<Semaphore>,
     /// Reused, because the allocator keeps freed buffers for each thread that ever verified a password.
     idle_buffers: Arc<Mutex<Vec<Vec<Block>>>>,
-    waiting: AtomicUsize,
+    waiting: Semaphore,
     /// Verified for unknown users, so that the response time doesn't reveal which names exist.
     dummy_hash: Phc,
 }
@@ -136,19 +135,14 @@ impl Verifier {
         Ok(Self {
             running: Arc::new(Semaphore::new(cores)),
             idle_buffers: Arc::default(),
-            waiting: AtomicUsize::new(0),
+            waiting: Semaphore::new(Self::MAX_WAITING),
             dummy_hash,
         })
     }
 
     /// `phc` is `None` for an unknown user.
     pub async fn verify(&self, phc: Option<&Phc>, password: Zeroizing<String>) -> Result<bool, Busy> {
-        if self.waiting.fetch_add(1, Ordering::Relaxed) >= Self::MAX_WAITING {
-            self.waiting.fetch_sub(1, Ordering::Relaxed);
-            return Err(Busy);
-        }
-        // Also stops counting a request that is dropped while it waits.
-        let waiting = WaitingGuard(&self.waiting);
+        let waiting = self.waiting.try_acquire().map_err(|_| Busy)?;
         let permit = self.running.clone().acquire_owned().await.map_err(|_| Busy)?;
         drop(waiting);
         let user_exists = phc.is_some();
@@ -163,14 +157,6 @@ impl Verifier {
             verified
         });
         Ok(verified.await.unwrap_or(false) && user_exists)
-    }
-}
-
-struct WaitingGuard<'a>(&'a AtomicUsize);
-
-impl Drop for WaitingGuard<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -227,7 +213,7 @@ mod tests {
         assert_eq!(verify(Some(&phc), "correct horse").await, Ok(true));
         assert_eq!(verify(Some(&phc), "wrong").await, Ok(false));
         assert_eq!(verify(None, "correct horse").await, Ok(false));
-        assert_eq!(verifier.waiting.load(Ordering::Relaxed), 0);
+        assert_eq!(verifier.waiting.available_permits(), Verifier::MAX_WAITING);
     }
 
     #[tokio::test]
@@ -247,6 +233,6 @@ mod tests {
         assert!(futures::poll!(verify()).is_pending());
         drop((waiting, permits));
         assert_eq!(verify().await, Ok(true));
-        assert_eq!(verifier.waiting.load(Ordering::Relaxed), 0);
+        assert_eq!(verifier.waiting.available_permits(), Verifier::MAX_WAITING);
     }
 }
