@@ -14,8 +14,9 @@ use openidconnect::core::{
 };
 use openidconnect::{
     AdditionalClaims, AuthenticationFlow, AuthorizationCode, Client, ClientId, ClientSecret, CsrfToken,
-    EmptyExtraTokenFields, HttpRequest, HttpResponse, IdTokenFields, IssuerUrl, Nonce, PkceCodeChallenge,
-    PkceCodeVerifier, RedirectUrl, Scope, StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
+    EmptyExtraTokenFields, HttpRequest, HttpResponse, IdToken, IdTokenClaims, IdTokenFields, IssuerUrl,
+    Nonce, NonceVerifier, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, Scope, StandardErrorResponse,
+    StandardTokenResponse, TokenResponse as _,
 };
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
@@ -49,6 +50,8 @@ struct Claims {
 
 impl AdditionalClaims for Claims {}
 
+type Token = IdToken<Claims, CoreGenderClaim, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm>;
+type TokenClaims = IdTokenClaims<Claims, CoreGenderClaim>;
 type Tokens = StandardTokenResponse<
     IdTokenFields<
         Claims,
@@ -59,7 +62,7 @@ type Tokens = StandardTokenResponse<
     >,
     CoreTokenType,
 >;
-type OidcClient<Auth, Token> = Client<
+type ConfiguredClient = Client<
     Claims,
     CoreAuthDisplay,
     CoreGenderClaim,
@@ -71,29 +74,22 @@ type OidcClient<Auth, Token> = Client<
     CoreTokenIntrospectionResponse,
     CoreRevocableToken,
     CoreRevocationErrorResponse,
-    Auth,
+    openidconnect::EndpointSet,
     openidconnect::EndpointNotSet,
     openidconnect::EndpointNotSet,
     openidconnect::EndpointNotSet,
-    Token,
-    Token,
+    openidconnect::EndpointMaybeSet,
+    openidconnect::EndpointMaybeSet,
 >;
-type ConfiguredClient = OidcClient<openidconnect::EndpointSet, openidconnect::EndpointMaybeSet>;
 
 #[derive(Debug)]
 pub struct Provider {
     config: Oidc,
     roles: RwLock<Roles>,
     http: reqwest::Client,
-    metadata_cache: tokio::sync::Mutex<Option<ProviderMetadata>>,
+    client_cache: tokio::sync::Mutex<Option<(Arc<ConfiguredClient>, Instant)>>,
     pending_logins: Mutex<HashMap<[u8; 32], PendingLogin>>,
     logout_tokens: Mutex<logout::LogoutTokens>,
-}
-
-#[derive(Debug, Clone)]
-struct ProviderMetadata {
-    metadata: Arc<CoreProviderMetadata>,
-    fetched_at: Instant,
 }
 
 /// A login between the redirect to the provider and its callback, found by the hash of its state.
@@ -142,13 +138,6 @@ pub enum Error {
     NoRole(String),
 }
 
-struct VerifiedClaims {
-    subject: String,
-    name: Option<String>,
-    authenticated_at: Option<i64>,
-    all: Map<String, Value>,
-}
-
 impl Provider {
     const LOGIN_LIFETIME: Duration = Duration::from_secs(600);
     const MAX_PENDING_LOGINS: usize = 10_000;
@@ -163,7 +152,7 @@ impl Provider {
             roles: RwLock::new(config.roles.clone()),
             config,
             http: http_client::new()?,
-            metadata_cache: tokio::sync::Mutex::default(),
+            client_cache: tokio::sync::Mutex::default(),
             pending_logins: Mutex::default(),
             logout_tokens: Mutex::default(),
         })
@@ -181,7 +170,7 @@ impl Provider {
         step_up_subject: Option<String>,
         address: IpAddr,
     ) -> Result<LoginRedirect, Error> {
-        let client = self.client(&self.metadata(Self::METADATA_MAX_AGE).await?)?;
+        let client = self.client(Self::METADATA_MAX_AGE).await?;
         let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
         let mut request = client
             .authorize_url(
@@ -228,10 +217,7 @@ impl Provider {
         address: IpAddr,
     ) -> Result<(Principal, String), Error> {
         let state = callback.state.as_deref().ok_or(Error::Mismatch("no state"))?;
-        let login = {
-            let mut pending = self.pending_logins.lock();
-            pending.remove(&sha256(state.as_bytes()))
-        };
+        let login = self.pending_logins.lock().remove(&sha256(state.as_bytes()));
         let login = login
             .filter(|login| login.started_at.elapsed() < Self::LOGIN_LIFETIME)
             .ok_or(Error::Mismatch("unknown state"))?;
@@ -246,17 +232,18 @@ impl Provider {
             return Err(Error::Refused(error.chars().take(100).collect()));
         }
         let code = callback.code.ok_or(Error::Mismatch("no code"))?;
-        let client = self.client(&self.metadata(Self::METADATA_MAX_AGE).await?)?;
+        let client = self.client(Self::METADATA_MAX_AGE).await?;
         let http = self.http.clone();
         let http = move |request| send_request(http.clone(), request);
         let tokens = client
             .exchange_code(AuthorizationCode::new(code))
-            .map_err(|error| Error::Provider(error.to_string()))?
+            .map_err(provider_error)?
             .set_pkce_verifier(login.verifier)
             .request_async(&http)
             .await
-            .map_err(|error| Error::Provider(error_chain(&error)))?;
-        let claims = self.verify_with_keys(|client| verify_claims(client, &tokens, &login.nonce)).await?;
+            .map_err(provider_error)?;
+        let token = tokens.id_token().ok_or_else(|| Error::Token("missing ID token".to_owned()))?;
+        let claims = self.verify_token(token, &login.nonce).await?;
         let principal = self.principal(claims, address, login.step_up_subject.is_some())?;
         if login.step_up_subject.is_some_and(|subject| subject != principal.subject) {
             return Err(Error::Mismatch("another user authenticated"));
@@ -265,118 +252,93 @@ impl Provider {
     }
 
     /// Verifies a token. If that fails, it is tried again with new keys of the provider, which are fetched at most once a minute.
-    async fn verify_with_keys<T>(
+    async fn verify_token<'a>(
         &self,
-        verify: impl Fn(&ConfiguredClient) -> Result<T, Error>,
-    ) -> Result<T, Error> {
-        let known = self.metadata(Self::METADATA_MAX_AGE).await?;
-        let error = match verify(&self.client(&known)?) {
-            Err(error @ Error::Token(_)) => error,
-            result => return result,
+        token: &'a Token,
+        nonce: impl NonceVerifier + Copy,
+    ) -> Result<&'a TokenClaims, Error> {
+        let verify = move |client: &ConfiguredClient| {
+            let verifier = client.id_token_verifier().set_allowed_algs(ALGORITHMS);
+            token.claims(&verifier, nonce).map_err(|error| Error::Token(error_chain(&error)))
         };
-        let newest = self.metadata(Self::METADATA_MIN_AGE).await?;
-        if newest.fetched_at == known.fetched_at { Err(error) } else { verify(&self.client(&newest)?) }
+        let known = self.client(Self::METADATA_MAX_AGE).await?;
+        let result = verify(&known);
+        if result.is_ok() {
+            return result;
+        }
+        let newest = self.client(Self::METADATA_MIN_AGE).await?;
+        if Arc::ptr_eq(&newest, &known) { result } else { verify(&newest) }
     }
 
-    fn principal(
-        &self,
-        claims: VerifiedClaims,
-        address: IpAddr,
-        is_step_up: bool,
-    ) -> Result<Principal, Error> {
+    fn principal(&self, claims: &TokenClaims, address: IpAddr, is_step_up: bool) -> Result<Principal, Error> {
         let now = clock::now().0 / 1_000;
-        if let Some(not_before) = claims.all.get("nbf")
+        if let Some(not_before) = claims.additional_claims().all.get("nbf")
             && not_before.as_i64().is_none_or(|seconds| seconds > now + Self::MAX_CLOCK_SKEW_SECONDS)
         {
             return Err(Error::Token("not valid yet".to_owned()));
         }
-        let age = claims.authenticated_at.map(|seconds| now - seconds);
+        let age = claims.auth_time().map(|time| now - time.timestamp());
         if is_step_up && age.is_none_or(|age| age.abs() > Self::MAX_CLOCK_SKEW_SECONDS) {
             return Err(Error::Token("the user didn't authenticate again".to_owned()));
         }
         // The provider may have authenticated the user long ago.
         let age = age.map(|age| Duration::from_secs(u64::try_from(age).unwrap_or(0)));
         let authenticated_at = age.and_then(|age| Instant::now().checked_sub(age));
-        check_subject(&claims.subject)?;
-        let groups: BTreeSet<String> = match claims.all.get(&self.config.groups_claim) {
+        let groups: BTreeSet<String> = match claims.additional_claims().all.get(&self.config.groups_claim) {
             Some(Value::Array(groups)) => {
                 groups.iter().filter_map(Value::as_str).map(str::to_owned).collect()
             }
             Some(Value::String(group)) => BTreeSet::from([group.clone()]),
             _ => BTreeSet::new(),
         };
-        let subject = self.subject(&claims.subject);
+        let subject = self.subject(claims.subject())?;
         let role_checked_at = Instant::now();
         let roles = self.roles.read();
         let (role, approver) =
-            roles.highest_role(&claims.subject, &groups).ok_or_else(|| Error::NoRole(subject.clone()))?;
+            roles.highest_role(claims.subject(), &groups).ok_or_else(|| Error::NoRole(subject.clone()))?;
         let is_printable =
-            |name: &String| !name.is_empty() && name.len() <= 200 && !name.contains(char::is_control);
-        let name = claims.name.filter(is_printable).unwrap_or(claims.subject);
-        let principal = Principal::new(AuthMode::Oidc, subject, &name, role, address);
+            |name: &&str| !name.is_empty() && name.len() <= 200 && !name.contains(char::is_control);
+        let name = claims.preferred_username().map(|name| name.as_str());
+        let name = name.filter(is_printable).unwrap_or(claims.subject());
+        let principal = Principal::new(AuthMode::Oidc, subject, name, role, address);
         Ok(Principal { approver, authenticated_at, role_checked_at, ..principal })
     }
 
     /// The subject of a principal. Subjects of different providers never collide.
-    fn subject(&self, subject: &str) -> String {
-        format!("oidc:{}#{subject}", self.config.issuer)
-    }
-
-    fn client(&self, metadata: &ProviderMetadata) -> Result<ConfiguredClient, Error> {
-        let redirect_url = RedirectUrl::new(self.config.redirect_url.clone())
-            .map_err(|error| Error::Provider(error.to_string()))?;
-        let secret =
-            self.config.client_secret.as_ref().map(|secret| ClientSecret::new(secret.expose().to_owned()));
-        let id = ClientId::new(self.config.client_id.clone());
-        Ok(Client::from_provider_metadata(CoreProviderMetadata::clone(&metadata.metadata), id, secret)
-            .set_redirect_uri(redirect_url))
-    }
-
-    /// The provider's endpoints and keys, from the cache if they are not older than `max_age`.
-    async fn metadata(&self, max_age: Duration) -> Result<ProviderMetadata, Error> {
-        let mut cache = self.metadata_cache.lock().await;
-        if let Some(cached) = cache.as_ref().filter(|cached| cached.fetched_at.elapsed() < max_age) {
-            return Ok(cached.clone());
+    fn subject(&self, subject: &str) -> Result<String, Error> {
+        if subject.is_empty() || subject.len() > 255 {
+            return Err(Error::Token("the subject is empty or too long".to_owned()));
         }
-        let issuer =
-            IssuerUrl::new(self.config.issuer.clone()).map_err(|error| Error::Provider(error.to_string()))?;
+        Ok(format!("oidc:{}#{subject}", self.config.issuer))
+    }
+
+    /// A client with the provider's endpoints and keys, from the cache if they are not older than `max_age`.
+    async fn client(&self, max_age: Duration) -> Result<Arc<ConfiguredClient>, Error> {
+        let mut cache = self.client_cache.lock().await;
+        if let Some((client, _)) = cache.as_ref().filter(|(_, fetched_at)| fetched_at.elapsed() < max_age) {
+            return Ok(client.clone());
+        }
+        let Oidc { issuer, client_id, client_secret, redirect_url, .. } = self.config.clone();
+        let issuer = IssuerUrl::new(issuer).map_err(provider_error)?;
+        let redirect_url = RedirectUrl::new(redirect_url).map_err(provider_error)?;
         let http = self.http.clone();
         let http = move |request| send_request(http.clone(), request);
-        let metadata = CoreProviderMetadata::discover_async(issuer, &http)
-            .await
-            .map_err(|error| Error::Provider(error_chain(&error)))?;
-        let fetched = ProviderMetadata { metadata: Arc::new(metadata), fetched_at: Instant::now() };
-        *cache = Some(fetched.clone());
-        Ok(fetched)
+        let metadata = CoreProviderMetadata::discover_async(issuer, &http).await.map_err(provider_error)?;
+        let secret = client_secret.map(|secret| ClientSecret::new(secret.expose().to_owned()));
+        let client = Client::from_provider_metadata(metadata, ClientId::new(client_id), secret);
+        let client = Arc::new(client.set_redirect_uri(redirect_url));
+        *cache = Some((client.clone(), Instant::now()));
+        Ok(client)
     }
 }
 
-fn verify_claims(client: &ConfiguredClient, tokens: &Tokens, nonce: &Nonce) -> Result<VerifiedClaims, Error> {
-    let token = tokens.id_token().ok_or_else(|| Error::Token("missing ID token".to_owned()))?;
-    let verifier = client.id_token_verifier().set_allowed_algs(ALGORITHMS);
-    let claims = token.claims(&verifier, nonce).map_err(|error| Error::Token(error_chain(&error)))?;
-    Ok(VerifiedClaims {
-        subject: claims.subject().to_string(),
-        name: claims.preferred_username().map(|name| name.to_string()),
-        authenticated_at: claims.auth_time().map(|time| time.timestamp()),
-        all: claims.additional_claims().all.clone(),
-    })
-}
-
-fn check_subject(subject: &str) -> Result<(), Error> {
-    if subject.is_empty() || subject.len() > 255 {
-        return Err(Error::Token("the subject is empty or too long".to_owned()));
-    }
-    Ok(())
+fn provider_error(error: impl std::error::Error + 'static) -> Error {
+    Error::Provider(error_chain(&error))
 }
 
 /// Owns the client, because the future must not borrow.
 async fn send_request(client: reqwest::Client, request: HttpRequest) -> Result<HttpResponse, RequestError> {
     let mut response = client.execute(reqwest::Request::try_from(request)?).await?;
-    let mut builder = axum::http::Response::builder().status(response.status());
-    for (name, value) in response.headers() {
-        builder = builder.header(name, value);
-    }
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await? {
         if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
@@ -384,7 +346,7 @@ async fn send_request(client: reqwest::Client, request: HttpRequest) -> Result<H
         }
         body.extend_from_slice(&chunk);
     }
-    Ok(builder.body(body)?)
+    Ok(axum::http::Response::from(response).map(|_| body))
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -393,8 +355,6 @@ enum RequestError {
     Request(#[from] reqwest::Error),
     #[error("the response is too long")]
     TooLong,
-    #[error("the response is invalid")]
-    Invalid(#[from] axum::http::Error),
 }
 
 #[cfg(test)]

@@ -6,13 +6,11 @@ use std::collections::HashMap;
 use std::str::FromStr as _;
 use std::time::{Duration, Instant};
 
-use openidconnect::core::{CoreGenderClaim, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm};
-use openidconnect::{IdToken, Nonce};
+use openidconnect::Nonce;
 use serde_json::Value;
 
-use super::{ALGORITHMS, Claims, ConfiguredClient, Error, Provider, check_subject, sha256};
+use super::{Error, Provider, Token, TokenClaims, sha256};
 use crate::clock;
-use crate::telemetry::error_chain;
 
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 const MAX_TOKEN_BYTES: usize = 4 * 1024;
@@ -20,8 +18,6 @@ const MAX_AGE_SECONDS: i64 = 300;
 /// Anybody can send tokens, and verifying their signatures is expensive.
 const MAX_TOKENS_PER_SECOND: u32 = 20;
 const MAX_REMEMBERED_TOKENS: usize = 10_000;
-
-type Token = IdToken<Claims, CoreGenderClaim, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm>;
 
 #[derive(Debug, Default)]
 pub(super) struct LogoutTokens {
@@ -39,9 +35,10 @@ impl Provider {
         }
         self.check_rate()?;
         let token = Token::from_str(token).map_err(|_| Error::Token("malformed".to_owned()))?;
-        let (subject, id) = self.verify_with_keys(|client| verify(client, &token)).await?;
-        self.mark_used(&id)?;
-        Ok(self.subject(&subject))
+        let claims = self.verify_token(&token, reject_nonce).await?;
+        let (id, subject) = (check_claims(claims)?, self.subject(claims.subject())?);
+        self.mark_used(id)?;
+        Ok(subject)
     }
 
     fn check_rate(&self) -> Result<(), Error> {
@@ -69,14 +66,14 @@ impl Provider {
     }
 }
 
-/// Returns the subject and the id of the token.
-fn verify(client: &ConfiguredClient, token: &Token) -> Result<(String, String), Error> {
+/// Logout tokens have no nonce, unlike ID tokens.
+fn reject_nonce(nonce: Option<&Nonce>) -> Result<(), String> {
+    if nonce.is_some() { Err("it has a nonce".to_owned()) } else { Ok(()) }
+}
+
+/// Returns the id of the token.
+fn check_claims(claims: &TokenClaims) -> Result<&str, Error> {
     let invalid = |why: &str| Error::Token(why.to_owned());
-    let verifier = client.id_token_verifier().set_allowed_algs(ALGORITHMS);
-    // Logout tokens have no nonce, unlike ID tokens.
-    let no_nonce =
-        |nonce: Option<&Nonce>| if nonce.is_some() { Err("it has a nonce".to_owned()) } else { Ok(()) };
-    let claims = token.claims(&verifier, no_nonce).map_err(|error| Error::Token(error_chain(&error)))?;
     let additional = &claims.additional_claims().all;
     let event = additional.get("events").and_then(|events| events.get(LOGOUT_EVENT));
     if !event.is_some_and(Value::is_object) {
@@ -87,8 +84,5 @@ fn verify(client: &ConfiguredClient, token: &Token) -> Result<(String, String), 
         return Err(invalid("expired"));
     }
     let id = additional.get("jti").and_then(Value::as_str).filter(|id| !id.is_empty());
-    let id = id.ok_or_else(|| invalid("missing `jti`"))?;
-    let subject = claims.subject().as_str();
-    check_subject(subject)?;
-    Ok((subject.to_owned(), id.to_owned()))
+    id.ok_or_else(|| invalid("missing `jti`"))
 }
