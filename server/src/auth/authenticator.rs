@@ -101,14 +101,12 @@ impl Authenticator {
         let passwords = auth.users.values().map(|user| &user.password);
         let verifier = (auth.mode == AuthMode::Static).then(|| Verifier::new(passwords));
         let now = Instant::now();
-        let sessions = Sessions::new(auth.idle, auth.absolute);
-        sessions.restore(data_dir, |principal| settings_hash(&auth, principal));
         Ok(Self {
             mode: auth.mode,
             cookies,
             one_time_key: watch::Sender::new(Secret::new(random_id())),
             trusted_proxies,
-            sessions,
+            sessions: Sessions::open(auth.idle, auth.absolute, data_dir, |user| settings_hash(&auth, user)),
             throttle: LoginThrottle::open(auth.users.keys(), data_dir),
             verifier: verifier.transpose().map_err(Error)?,
             provider: auth.oidc.clone().map(Provider::new).transpose().map_err(Error)?,

@@ -24,7 +24,7 @@ pub struct Sessions {
     absolute: Duration,
     sessions: Mutex<HashMap<SessionKey, Session>>,
     /// Locked while the file is written or deleted.
-    file: Mutex<Option<PathBuf>>,
+    file: Mutex<PathBuf>,
     unsaved: AtomicBool,
 }
 
@@ -63,7 +63,7 @@ struct SavedSession {
 
 impl SavedSession {
     fn new(key: SessionKey, session: &Session, settings: String) -> Self {
-        let time = |at: Instant| Timestamp(clock::now().0 - at.elapsed().as_millis() as i64);
+        let time = |at: Instant| clock::ago(at.elapsed());
         let Principal { subject, name: user, role, mode, approver, authenticated_at, .. } =
             session.principal.clone();
         Self {
@@ -109,24 +109,19 @@ impl Sessions {
     const MAX_SESSIONS_PER_PERSON: usize = 20;
 
     /// Sessions end when they are idle for too long, and always after the absolute time.
-    pub fn new(idle: Duration, absolute: Duration) -> Self {
-        Self {
-            idle,
-            absolute,
-            sessions: Mutex::default(),
-            file: Mutex::default(),
-            unsaved: AtomicBool::new(false),
-        }
-    }
-
-    /// Continues the saved sessions of users whose `settings` are the same as before.
-    pub(super) fn restore(&self, data_dir: &Path, settings: impl Fn(&Principal) -> String) {
+    /// Saved sessions continue if the `settings` of their user are the same as before.
+    pub(super) fn open(
+        idle: Duration,
+        absolute: Duration,
+        data_dir: &Path,
+        settings: impl Fn(&Principal) -> String,
+    ) -> Self {
         let file = data_dir.join("sessions.json");
         let saved = std::fs::read(&file).ok().and_then(|json| serde_json::from_slice(&json).ok());
         let saved: Vec<SavedSession> = saved.unwrap_or_default();
-        self.unsaved.store(!saved.is_empty(), Ordering::Relaxed);
-        self.sessions.lock().extend(saved.into_iter().filter_map(|saved| saved.restore(&settings)));
-        *self.file.lock() = Some(file);
+        let unsaved = AtomicBool::new(!saved.is_empty());
+        let sessions = Mutex::new(saved.into_iter().filter_map(|saved| saved.restore(&settings)).collect());
+        Self { idle, absolute, sessions, file: Mutex::new(file), unsaved }
     }
 
     pub(super) fn has_unsaved(&self) -> bool {
@@ -136,24 +131,22 @@ impl Sessions {
     /// Blocks.
     pub(super) fn save(&self, settings: impl Fn(&Principal) -> String) -> Result<(), FileError> {
         let file = self.file.lock();
-        let Some(file) = file.as_ref().filter(|_| self.unsaved.swap(false, Ordering::Relaxed)) else {
-            return Ok(());
-        };
+        self.unsaved.store(false, Ordering::Relaxed);
         let save = |(key, session): (&SessionKey, &Session)| {
             SavedSession::new(*key, session, settings(&session.principal))
         };
         let saved: Vec<_> = self.sessions.lock().iter().map(save).collect();
-        write_atomic_unsynced(file, &serde_json::to_vec(&saved).unwrap_or_default())
+        write_atomic_unsynced(&file, &serde_json::to_vec(&saved).unwrap_or_default())
     }
 
     /// Ends matching sessions, and returns how many.
     fn remove(&self, matches: impl Fn(&SessionKey, &Session) -> bool) -> usize {
         let ended = self.sessions.lock().extract_if(|key, session| matches(key, session)).count();
         // An ended session must not return after a crash. Deleting the file also works on a full disk.
-        if ended > 0
-            && let Some(file) = &*self.file.lock()
-        {
-            let removed = std::fs::remove_file(file).and_then(|()| file.parent().map_or(Ok(()), sync_folder));
+        if ended > 0 {
+            let file = self.file.lock();
+            let removed =
+                std::fs::remove_file(&*file).and_then(|()| file.parent().map_or(Ok(()), sync_folder));
             if let Some(error) = removed.err().filter(|error| error.kind() != std::io::ErrorKind::NotFound) {
                 tracing::error!(%error, "cannot delete sessions.json; a restart may revive an ended session");
             }
@@ -272,11 +265,15 @@ mod tests {
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
+    fn open(idle: Duration, absolute: Duration) -> Sessions {
+        Sessions::open(idle, absolute, Path::new("/nowhere"), |_| String::new())
+    }
+
     #[test]
     fn session_ends_by_timeout_or_logout() {
         let mut ann = Principal::loopback(HERE, Role::Admin);
         ann.authenticated_at = Some(Instant::now());
-        let sessions = Sessions::new(Duration::from_millis(60), Duration::from_millis(200));
+        let sessions = open(Duration::from_millis(60), Duration::from_millis(200));
         let id = sessions.start(ann.clone(), "", None);
         let found = sessions.find(&id, HERE).unwrap();
         assert!(found.authenticated_within(Duration::from_secs(1)));
@@ -299,7 +296,7 @@ mod tests {
 
     #[test]
     fn sessions_per_person_are_limited() {
-        let sessions = Sessions::new(Duration::from_secs(60), Duration::from_secs(60));
+        let sessions = open(Duration::from_secs(60), Duration::from_secs(60));
         let ids: Vec<_> =
             (0..25).map(|_| sessions.start(Principal::loopback(HERE, Role::Admin), "", None)).collect();
         assert_eq!(
@@ -315,7 +312,7 @@ mod tests {
             subject: subject.to_owned(),
             ..Principal::loopback(HERE, Role::Viewer)
         };
-        let sessions = Sessions::new(Duration::from_secs(60), Duration::from_secs(600));
+        let sessions = open(Duration::from_secs(60), Duration::from_secs(600));
         let mine: Vec<_> =
             ["one", "two", "three"].map(|agent| sessions.start(person("ann"), agent, None)).into();
         let other = sessions.start(person("bob"), &"x".repeat(1_000), Some(Duration::from_secs(300)));
