@@ -1,7 +1,6 @@
 //! The switch that freezes all actions. It is saved in the data folder, so a restart doesn't lift the freeze.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
@@ -15,7 +14,7 @@ use crate::telemetry::error_chain;
 #[derive(Debug)]
 pub struct FreezeSwitch {
     path: PathBuf,
-    frozen: Mutex<Option<Arc<FreezeRecord>>>,
+    frozen: Mutex<Option<FreezeRecord>>,
     change_count: AtomicU64,
 }
 
@@ -47,10 +46,10 @@ impl FreezeSwitch {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(source) => return Err(FileError::new("read", &path, source)),
         };
-        Ok(Self { path, frozen: Mutex::new(frozen.map(Arc::new)), change_count: AtomicU64::new(0) })
+        Ok(Self { path, frozen: Mutex::new(frozen), change_count: AtomicU64::new(0) })
     }
 
-    pub fn frozen(&self) -> Option<Arc<FreezeRecord>> {
+    pub fn frozen(&self) -> Option<FreezeRecord> {
         self.frozen.lock().clone()
     }
 
@@ -72,7 +71,7 @@ impl FreezeSwitch {
                 tracing::error!(error = %error_chain(&error), "actions are frozen, but a restart may lift the freeze");
                 record.unsaved = true;
             }
-            Some(Arc::new(record))
+            Some(record)
         } else {
             match std::fs::remove_file(&self.path) {
                 Err(source) if source.kind() != std::io::ErrorKind::NotFound => {

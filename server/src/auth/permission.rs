@@ -39,49 +39,38 @@ pub enum Permission {
     Mute,
 }
 
-struct Definition {
-    permission: Permission,
-    name: &'static str,
-    min_role: Role,
-    writes: bool,
-}
-
-const fn definition(permission: Permission, name: &'static str, min_role: Role, writes: bool) -> Definition {
-    Definition { permission, name, min_role, writes }
-}
-
 /// In the order of the variants: the name in the configuration, the lowest role that has the permission where no rule says otherwise,
 /// and whether it writes to ZooKeeper.
-const DEFINITIONS: [Definition; 24] = [
-    definition(Permission::View, "view", Role::Viewer, false),
-    definition(Permission::ViewData, "data", Role::Viewer, false),
-    definition(Permission::Release, "release", Role::Operator, true),
-    definition(Permission::Revoke, "revoke", Role::Operator, true),
-    definition(Permission::Evict, "evict", Role::Operator, true),
-    definition(Permission::Cure, "cure", Role::Operator, true),
-    definition(Permission::Requeue, "requeue", Role::Operator, true),
-    definition(Permission::GiveBack, "give_back", Role::Operator, true),
-    definition(Permission::DeadLetter, "dead_letter", Role::Operator, true),
-    definition(Permission::Replay, "replay", Role::Operator, true),
-    definition(Permission::Delete, "delete", Role::Admin, true),
-    definition(Permission::Put, "put", Role::Admin, true),
-    definition(Permission::Restore, "restore", Role::Admin, true),
-    definition(Permission::Create, "create", Role::Admin, true),
-    definition(Permission::SetData, "set_data", Role::Admin, true),
-    definition(Permission::SetAcl, "set_acl", Role::Admin, true),
-    definition(Permission::Other, "other", Role::Admin, true),
-    definition(Permission::DeclareRecipe, "declare_recipe", Role::Admin, false),
-    definition(Permission::TryRecipe, "try_recipe", Role::Operator, false),
-    definition(Permission::Freeze, "freeze", Role::Operator, false),
-    definition(Permission::Unfreeze, "thaw", Role::Admin, false),
-    definition(Permission::Approve, "approve", Role::Admin, false),
-    definition(Permission::ReadAudit, "read_audit", Role::Admin, false),
-    definition(Permission::Mute, "mute", Role::Operator, false),
+const DEFINITIONS: [(Permission, &str, Role, bool); 24] = [
+    (Permission::View, "view", Role::Viewer, false),
+    (Permission::ViewData, "data", Role::Viewer, false),
+    (Permission::Release, "release", Role::Operator, true),
+    (Permission::Revoke, "revoke", Role::Operator, true),
+    (Permission::Evict, "evict", Role::Operator, true),
+    (Permission::Cure, "cure", Role::Operator, true),
+    (Permission::Requeue, "requeue", Role::Operator, true),
+    (Permission::GiveBack, "give_back", Role::Operator, true),
+    (Permission::DeadLetter, "dead_letter", Role::Operator, true),
+    (Permission::Replay, "replay", Role::Operator, true),
+    (Permission::Delete, "delete", Role::Admin, true),
+    (Permission::Put, "put", Role::Admin, true),
+    (Permission::Restore, "restore", Role::Admin, true),
+    (Permission::Create, "create", Role::Admin, true),
+    (Permission::SetData, "set_data", Role::Admin, true),
+    (Permission::SetAcl, "set_acl", Role::Admin, true),
+    (Permission::Other, "other", Role::Admin, true),
+    (Permission::DeclareRecipe, "declare_recipe", Role::Admin, false),
+    (Permission::TryRecipe, "try_recipe", Role::Operator, false),
+    (Permission::Freeze, "freeze", Role::Operator, false),
+    (Permission::Unfreeze, "thaw", Role::Admin, false),
+    (Permission::Approve, "approve", Role::Admin, false),
+    (Permission::ReadAudit, "read_audit", Role::Admin, false),
+    (Permission::Mute, "mute", Role::Operator, false),
 ];
 
 impl Permission {
     pub fn all() -> impl Iterator<Item = Self> {
-        DEFINITIONS.iter().map(|definition| definition.permission)
+        DEFINITIONS.iter().map(|(permission, ..)| *permission)
     }
 
     pub fn from_name(name: &str) -> Option<Self> {
@@ -90,12 +79,12 @@ impl Permission {
 
     /// The name in the configuration. For an action it is the action's `type`.
     pub fn name(self) -> &'static str {
-        self.definition().name
+        DEFINITIONS[self as usize].1
     }
 
     /// The lowest role that has the permission where no rule says otherwise.
     pub fn min_role(self) -> Role {
-        self.definition().min_role
+        DEFINITIONS[self as usize].2
     }
 
     /// Always the same text, so that it doesn't reveal whether a rule for a hidden path exists.
@@ -105,11 +94,7 @@ impl Permission {
 
     /// Whether it writes to ZooKeeper.
     pub fn writes(self) -> bool {
-        self.definition().writes
-    }
-
-    fn definition(self) -> &'static Definition {
-        &DEFINITIONS[self as usize]
+        DEFINITIONS[self as usize].3
     }
 
     /// The permissions that an action needs.
@@ -240,7 +225,7 @@ mod tests {
     #[test]
     fn permissions_are_defined_once() {
         for permission in Permission::all() {
-            assert_eq!(permission.definition().permission, permission);
+            assert_eq!(DEFINITIONS[permission as usize].0, permission);
             assert_eq!(Permission::from_name(permission.name()), Some(permission));
         }
         assert!(Permission::all().filter(|each| each.writes()).all(|each| each.min_role() > Role::Viewer));

@@ -74,10 +74,7 @@ impl Requirements {
         self.tickets.extend(other.tickets.iter().cloned());
         self.approvals = self.approvals.max(other.approvals);
         self.typed_confirmation |= other.typed_confirmation;
-        self.step_up = match (self.step_up, other.step_up) {
-            (Some(one), Some(other)) => Some(one.min(other)),
-            (one, other) => one.or(other),
-        };
+        self.step_up = self.step_up.into_iter().chain(other.step_up).min();
         self.rates.extend(other.rates.iter().cloned());
     }
 }
@@ -108,10 +105,9 @@ impl Rule {
         self.deny.iter().any(|(denied, permissions)| role <= *denied && permissions.contains(&permission))
     }
 
-    /// `None` if the rule has no `allow`.
-    fn allows(&self, role: Role, permission: Permission) -> Option<bool> {
-        let allow = self.allow.as_ref()?;
-        Some(allow.iter().any(|(allowed, permissions)| role >= *allowed && permissions.contains(&permission)))
+    fn allows(&self, role: Role, permission: Permission) -> bool {
+        let mut allow = self.allow.iter().flatten();
+        allow.any(|(allowed, permissions)| role >= *allowed && permissions.contains(&permission))
     }
 }
 
@@ -127,22 +123,19 @@ impl Policy {
         if let Some(why) = self.denial_reason(role, permission, cluster, path) {
             return Err(why);
         }
-        let find = |filter: fn(&Rule, Permission) -> bool| {
-            let rule = self.most_specific(cluster, path, |rule| filter(rule, permission));
-            rule.filter(|_| permission.writes())
+        // `allow` and `require` apply only to writes.
+        let find = |filter: &dyn Fn(&Rule) -> bool| {
+            self.most_specific(cluster, path, filter).filter(|_| permission.writes())
         };
-        match find(|rule, _| rule.allow.is_some()) {
-            Some(rule) if rule.allows(role, permission) != Some(true) => {
+        match find(&|rule| rule.allow.is_some()) {
+            Some(rule) if !rule.allows(role, permission) => {
                 let (path, name) = (&rule.path, permission.name());
                 return Err(format!("the rule for `{path}` does not allow `{name}` to the role {role}"));
             }
-            None if role < permission.min_role() => {
-                return Err(permission.missing_role(role));
-            }
+            None if role < permission.min_role() => return Err(permission.missing_role(role)),
             Some(_) | None => {}
         }
-        let applicable =
-            find(|rule, permission| rule.require.is_some() && rule.applies_to.contains(&permission));
+        let applicable = find(&|rule| rule.require.is_some() && rule.applies_to.contains(&permission));
         Ok(applicable.and_then(|rule| rule.require.clone()).unwrap_or_default())
     }
 
@@ -156,9 +149,7 @@ impl Policy {
     ) -> bool {
         let rule = self.most_specific(cluster, path, |rule| rule.allow.is_some());
         // Nobody can name `view` in `allow`.
-        rule.is_some_and(|rule| {
-            rule.allows(role, permission) == Some(true) && rule.allows(role, Permission::View) != Some(true)
-        })
+        rule.is_some_and(|rule| rule.allows(role, permission) && !rule.allows(role, Permission::View))
     }
 
     /// Of equally specific rules, the first wins.
@@ -187,8 +178,7 @@ impl Policy {
 
     /// Whether a rule allows this at some path of a cluster.
     pub fn allows_anywhere(&self, role: Role, permission: Permission, cluster: &str) -> bool {
-        let allows = |rule: &Rule| rule.allows(role, permission) == Some(true);
-        self.rules.iter().any(|rule| glob_matches(&rule.cluster, cluster) && allows(rule))
+        self.rules.iter().any(|rule| glob_matches(&rule.cluster, cluster) && rule.allows(role, permission))
     }
 
     pub fn visibility(&self, role: Role, cluster: &str) -> Visibility {

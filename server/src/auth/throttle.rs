@@ -142,28 +142,17 @@ impl LoginThrottle {
     /// Writes the file. An error is logged, and the next failed login leads to another attempt.
     pub(super) fn save(&self) {
         self.unsaved.store(false, Ordering::Relaxed);
-        let saved = {
-            let failures = self.failures.lock();
-            let accounts = failures.accounts.iter().filter_map(|(name, failures)| {
-                failures.to_saved().map(|(count, last)| (name.clone(), count, last))
-            });
-            let entries = |table: &[Failures]| {
-                let entries = table.iter().enumerate();
-                let entry = |(index, failures): (usize, &Failures)| {
-                    failures.to_saved().map(|(count, last)| (index, count, last))
-                };
-                entries.filter_map(entry).collect()
-            };
-            SavedFailures {
-                key: self.key.clone(),
-                accounts: accounts.collect(),
-                others: entries(&failures.others),
-                pairs: entries(&failures.pairs),
-                addresses: entries(&failures.addresses),
-                all: failures.all.to_saved().unwrap_or_default(),
-                signed_in: failures.signed_in.clone(),
-            }
+        let tables = self.failures.lock();
+        let saved = SavedFailures {
+            key: self.key.clone(),
+            accounts: saved_entries(tables.accounts.iter().map(|(name, failures)| (name.clone(), failures))),
+            others: saved_entries(tables.others.iter().enumerate()),
+            pairs: saved_entries(tables.pairs.iter().enumerate()),
+            addresses: saved_entries(tables.addresses.iter().enumerate()),
+            all: tables.all.to_saved().unwrap_or_default(),
+            signed_in: tables.signed_in.clone(),
         };
+        drop(tables);
         // Numbers and texts are always valid JSON.
         let text = serde_json::to_vec(&saved).unwrap_or_default();
         if let Err(error) = write_atomic_unsynced(&self.file, &text) {
@@ -232,6 +221,10 @@ impl LoginThrottle {
     }
 }
 
+fn saved_entries<'a, K>(table: impl Iterator<Item = (K, &'a Failures)>) -> Vec<(K, u32, i64)> {
+    table.filter_map(|(key, failures)| failures.to_saved().map(|(count, last)| (key, count, last))).collect()
+}
+
 /// An unreadable file counts as empty.
 fn load(file: &Path) -> SavedFailures {
     let text = match std::fs::metadata(file) {
@@ -261,8 +254,7 @@ impl Failures {
 
     fn to_saved(self) -> Option<(u32, i64)> {
         let Self { count, last, .. } = self.unless_expired();
-        let age = i64::try_from(last?.elapsed().as_millis()).unwrap_or_default();
-        (count > 0).then(|| (count, clock::now().0 - age))
+        last.filter(|_| count > 0).map(|last| (count, clock::ago(last.elapsed()).0))
     }
 
     fn unless_expired(self) -> Self {
