@@ -64,8 +64,16 @@ impl Cookies {
         self.session_name() + "-oidc"
     }
 
+    pub fn set_session(&self, id: &str, same_site: &str, max_age: Option<u32>) -> HeaderValue {
+        self.header(&self.session_name(), id, same_site, max_age)
+    }
+
+    pub fn set_oidc(&self, value: &str, max_age: u32) -> HeaderValue {
+        self.header(&self.oidc_name(), value, "Lax", Some(max_age))
+    }
+
     /// The value of `Set-Cookie`.
-    pub fn header(&self, name: &str, value: &str, same_site: &str, max_age: Option<u32>) -> HeaderValue {
+    fn header(&self, name: &str, value: &str, same_site: &str, max_age: Option<u32>) -> HeaderValue {
         let path = if self.base_path.is_empty() { "/" } else { &self.base_path };
         let secure = if self.secure { "; Secure" } else { "" };
         let max_age = max_age.map(|seconds| format!("; Max-Age={seconds}")).unwrap_or_default();

@@ -83,7 +83,7 @@ fn create_session(app: &App, headers: &HeaderMap, principal: Principal) -> Optio
     }
     // The link with the key may be opened from another site, such as a log viewer.
     let same_site = if principal.mode == AuthMode::Key { "Lax" } else { "Strict" };
-    Some((app.authenticator.cookies.header(name, &id, same_site, None), principal))
+    Some((app.authenticator.cookies.set_session(&id, same_site, None), principal))
 }
 
 /// Exchanges a one-time key for a session. `None` if the key is not valid.
@@ -113,8 +113,7 @@ pub(super) async fn sign_out(
         tracing::info!(subject, "user signed out");
         app.audit.record_event(principal, "login", "signed out".to_owned()).await;
     }
-    let expired =
-        app.authenticator.cookies.header(&app.authenticator.cookies.session_name(), "", "Strict", Some(0));
+    let expired = app.authenticator.cookies.set_session("", "Strict", Some(0));
     (StatusCode::NO_CONTENT, [(header::SET_COOKIE, expired)]).into_response()
 }
 
@@ -149,7 +148,6 @@ fn oidc_provider(app: &App) -> Result<&Provider, Problem> {
     app.authenticator.provider.as_ref().ok_or_else(no_provider)
 }
 
-/// `?back=&again=`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct StartQuery {
@@ -175,12 +173,7 @@ pub(super) async fn oidc_start(
     }
     Ok(match provider.start_login(back, step_up_subject, address).await {
         Ok(start) => {
-            let cookie = app.authenticator.cookies.header(
-                &app.authenticator.cookies.oidc_name(),
-                &start.cookie,
-                "Lax",
-                Some(600),
-            );
+            let cookie = app.authenticator.cookies.set_oidc(&start.cookie, 600);
             ([(header::SET_COOKIE, cookie)], Redirect::to(&start.url)).into_response()
         }
         Err(error) => reject_login(&app, address, &error).await,
@@ -204,13 +197,11 @@ pub(super) async fn oidc_callback(
     let Some((session, _)) = create_session(&app, &headers, principal) else {
         return Ok(redirect_to_login(&app, SignInError::Ended));
     };
-    let expired =
-        app.authenticator.cookies.header(&app.authenticator.cookies.oidc_name(), "", "Lax", Some(0));
+    let expired = app.authenticator.cookies.set_oidc("", 0);
     let cookies = AppendHeaders([(header::SET_COOKIE, session), (header::SET_COOKIE, expired)]);
     Ok((cookies, Redirect::to(&back)).into_response())
 }
 
-/// `logout_token=`.
 #[derive(Debug, Deserialize)]
 pub(super) struct LogoutForm {
     logout_token: String,
@@ -260,16 +251,14 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
     tracing::warn!(%address, error = %error_chain(error), "login failed");
     let author = Author::unauthenticated("unknown", address);
     app.audit.record_denial(author, "login", None, None, error.to_string()).await;
-    redirect_to_login(
-        app,
-        match error {
-            Error::Provider(_) => SignInError::Unreachable,
-            Error::Busy => SignInError::Busy,
-            Error::Mismatch(_) => SignInError::UnknownAttempt,
-            Error::Refused(_) | Error::Token(_) => SignInError::Refused,
-            Error::NoRole(_) => SignInError::NoRole,
-        },
-    )
+    let shown = match error {
+        Error::Provider(_) => SignInError::Unreachable,
+        Error::Busy => SignInError::Busy,
+        Error::Mismatch(_) => SignInError::UnknownAttempt,
+        Error::Refused(_) | Error::Token(_) => SignInError::Refused,
+        Error::NoRole(_) => SignInError::NoRole,
+    };
+    redirect_to_login(app, shown)
 }
 
 fn redirect_to_login(app: &App, error: SignInError) -> Response {
