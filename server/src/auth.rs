@@ -93,3 +93,20 @@ pub fn single_header(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&st
         _ => None,
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) const LOCALHOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+
+    /// A user who has just signed in.
+    pub(crate) fn principal(subject: &str, role: Role) -> Principal {
+        let principal = Principal::new(AuthMode::None, subject.to_owned(), subject, role, LOCALHOST);
+        Principal { authenticated_at: Some(Instant::now()), ..principal }
+    }
+
+    pub(super) fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
+        pairs.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
+    }
+}

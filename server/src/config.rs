@@ -386,11 +386,7 @@ mod tests {
 
     #[test]
     fn passwords_require_tls_to_remote_servers() {
-        use std::os::unix::fs::PermissionsExt as _;
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("password");
-        std::fs::write(&file, "canary").unwrap();
-        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
+        let file = crate::secret::tests::secret_file("canary").into_temp_path();
         let toml = |zookeeper: &str, table: &str| {
             format!(
                 "[[cluster]]\nzookeeper = '{zookeeper}'\n[cluster.{table}]\nscheme = 'digest'\nuser = 'a'\npassword_file = '{}'",

@@ -89,8 +89,15 @@ pub fn random_id() -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
+
+    /// Only its owner can read it.
+    pub(crate) fn secret_file(text: &str) -> tempfile::NamedTempFile {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        file
+    }
 
     #[test]
     fn debug_output_hides_secret() {
@@ -102,9 +109,7 @@ mod tests {
     #[test]
     fn file_that_others_can_read_is_rejected() {
         use std::os::unix::fs::PermissionsExt as _;
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("secret");
-        std::fs::write(&path, "s3cret\n").unwrap();
+        let path = secret_file("s3cret\n").into_temp_path();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
         assert!(Secret::from_file(&path).unwrap_err().contains("chmod 600"));
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();

@@ -240,124 +240,94 @@ fn unknown_request() -> Refusal {
 
 #[cfg(test)]
 mod tests {
-    use std::net::{IpAddr, Ipv4Addr};
-
-    use zooscope_protocol::action::{Confirmation, ExpectedZnode};
-    use zooscope_protocol::{Role, Target, ZnodePath, Zxid};
+    use zooscope_protocol::Role;
 
     use super::*;
+    use crate::auth::tests::principal;
 
-    fn principal(subject: &str, role: Role) -> Principal {
-        let loopback = Principal::loopback(IpAddr::V4(Ipv4Addr::LOCALHOST), role);
-        Principal { subject: subject.to_owned(), name: subject.to_owned(), ..loopback }
+    fn fixture() -> (Approvals, Principal, Principal) {
+        (Approvals::default(), principal("local:ann", Role::Admin), principal("local:bob", Role::Admin))
     }
 
     fn plan(digest: &str) -> Plan {
-        let path = ZnodePath::parse("/a/b").unwrap();
-        let target = Target { path: path.clone(), czxid: Zxid(1), version: 0, session: None };
-        Plan {
-            digest: digest.into(),
-            action: Action::Release(target),
-            subject: path.clone(),
-            steps: Vec::new(),
-            guards: Vec::new(),
-            warnings: Vec::new(),
-            effects: Vec::new(),
-            confirm: Confirmation { what: String::new(), expected: "x".into() },
-            excluded: Vec::new(),
-            identities: vec![ExpectedZnode {
-                path,
-                czxid: Zxid(1),
-                version: 0,
-                session: None,
-                created: Timestamp(0),
-                identity: None,
-            }],
-        }
+        Plan { digest: digest.into(), ..crate::audit::tests::plan("/a/b") }
+    }
+
+    fn request_for(plan: &Plan) -> ApprovalRequest<'_> {
+        ApprovalRequest { cluster: "c", plan, reason: "why", ticket: None }
     }
 
     #[test]
     fn approval_is_bound_to_request_and_used_once() {
-        let approvals = Approvals::default();
-        let (ann, bob) = (principal("local:ann", Role::Admin), principal("local:bob", Role::Admin));
+        let (approvals, ann, bob) = fixture();
         let (one, two) = (plan("1"), plan("2"));
-        let ask = |plan| ApprovalRequest { cluster: "c", plan, reason: "why", ticket: None };
-        let (request, new) = approvals.request(&ann, ask(&one)).unwrap();
-        assert!(new && !approvals.request(&ann, ask(&one)).unwrap().1);
-        assert!(approvals.take_grant(&ann, ask(&one)).unwrap().is_none());
+        let (request, new) = approvals.request(&ann, request_for(&one)).unwrap();
+        assert!(new && !approvals.request(&ann, request_for(&one)).unwrap().1);
+        assert!(approvals.take_grant(&ann, request_for(&one)).unwrap().is_none());
         let code = |principal: &Principal, digest: &str| {
             approvals.decide(principal, &request.id, digest, true, "").unwrap_err().code
         };
-        assert_eq!(code(&ann, "1"), RefusalCode::Forbidden, "an own request");
-        assert_eq!(
-            code(&principal("local:ann", Role::Admin), "1"),
-            RefusalCode::Forbidden,
-            "an own request, in another session"
-        );
+        assert_eq!(code(&ann, "1"), RefusalCode::Forbidden, "her own request");
+        let other_session = principal("local:ann", Role::Admin);
+        assert_eq!(code(&other_session, "1"), RefusalCode::Forbidden, "her own request");
         assert_eq!(code(&principal("local:eve", Role::Operator), "1"), RefusalCode::Forbidden);
         assert_eq!(code(&bob, "2"), RefusalCode::Changed, "another plan");
         let changes = approvals.requests.change_count();
         approvals.decide(&bob, &request.id, "1", true, "").unwrap();
         assert!(approvals.requests.change_count() > changes);
         assert_eq!(code(&bob, "1"), RefusalCode::Changed, "already decided");
-        for (principal, ask) in [
-            (&bob, ask(&one)),
-            (&ann, ask(&two)),
-            (&ann, ApprovalRequest { reason: "another", ..ask(&one) }),
-            (&ann, ApprovalRequest { ticket: Some("T"), ..ask(&one) }),
-            (&ann, ApprovalRequest { cluster: "d", ..ask(&one) }),
+        for (principal, other) in [
+            (&bob, request_for(&one)),
+            (&ann, request_for(&two)),
+            (&ann, ApprovalRequest { reason: "another", ..request_for(&one) }),
+            (&ann, ApprovalRequest { ticket: Some("T"), ..request_for(&one) }),
+            (&ann, ApprovalRequest { cluster: "d", ..request_for(&one) }),
         ] {
-            assert!(approvals.take_grant(principal, ask).unwrap().is_none(), "{ask:?}");
+            assert!(approvals.take_grant(principal, other).unwrap().is_none(), "{other:?}");
         }
-        drop(approvals.take_grant(&ann, ask(&one)).unwrap().expect("approved"));
-        let grant = approvals.take_grant(&ann, ask(&one)).unwrap().expect("not used yet");
+        drop(approvals.take_grant(&ann, request_for(&one)).unwrap().expect("approved"));
+        let grant = approvals.take_grant(&ann, request_for(&one)).unwrap().expect("not used yet");
         assert_eq!(grant.consume().decided_by.as_deref(), Some("local:bob"));
-        assert!(approvals.take_grant(&ann, ask(&one)).unwrap().is_none(), "used already");
+        assert!(approvals.take_grant(&ann, request_for(&one)).unwrap().is_none(), "used already");
     }
 
     #[test]
     fn rejection_is_reported_once() {
-        let approvals = Approvals::default();
-        let (ann, bob) = (principal("local:ann", Role::Admin), principal("local:bob", Role::Admin));
+        let (approvals, ann, bob) = fixture();
         let plan = plan("1");
-        let ask = ApprovalRequest { cluster: "c", plan: &plan, reason: "why", ticket: None };
-        let (request, _) = approvals.request(&ann, ask).unwrap();
+        let (request, _) = approvals.request(&ann, request_for(&plan)).unwrap();
         approvals.decide(&bob, &request.id, "1", false, "not now").unwrap();
-        let refusal = approvals.take_grant(&ann, ask).unwrap_err();
+        let refusal = approvals.take_grant(&ann, request_for(&plan)).unwrap_err();
         assert_eq!(refusal.code, RefusalCode::Rejected);
         assert!(refusal.detail.contains("local:bob") && refusal.detail.contains("not now"));
-        assert!(approvals.take_grant(&ann, ask).unwrap().is_none());
+        assert!(approvals.take_grant(&ann, request_for(&plan)).unwrap().is_none());
     }
 
     #[test]
     fn expired_requests_are_gone() {
-        let approvals = Approvals::default();
-        let (ann, bob) = (principal("local:ann", Role::Admin), principal("local:bob", Role::Admin));
+        let (approvals, ann, bob) = fixture();
         let (one, two) = (plan("1"), plan("2"));
-        let ask = |plan| ApprovalRequest { cluster: "c", plan, reason: "why", ticket: None };
-        let (approved, _) = approvals.request(&ann, ask(&one)).unwrap();
+        let (approved, _) = approvals.request(&ann, request_for(&one)).unwrap();
         approvals.decide(&bob, &approved.id, "1", true, "").unwrap();
-        let (waiting, _) = approvals.request(&ann, ask(&two)).unwrap();
+        let (waiting, _) = approvals.request(&ann, request_for(&two)).unwrap();
         approvals.requests.lock().expire();
         let refusal = approvals.decide(&bob, &waiting.id, "2", true, "").unwrap_err();
         assert_eq!(refusal.code, RefusalCode::NoApproval);
         assert!(approvals.requested_action(&ann, "c", "1").is_none());
-        assert!(approvals.take_grant(&ann, ask(&one)).unwrap().is_none());
+        assert!(approvals.take_grant(&ann, request_for(&one)).unwrap().is_none());
         assert_eq!(approvals.list(), []);
     }
 
     #[test]
     fn policy_change_invalidates_grants() {
-        let approvals = Approvals::default();
-        let (ann, bob) = (principal("local:ann", Role::Admin), principal("local:bob", Role::Admin));
+        let (approvals, ann, bob) = fixture();
         let plan = plan("1");
-        let ask = ApprovalRequest { cluster: "c", plan: &plan, reason: "why", ticket: None };
-        let (request, _) = approvals.request(&ann, ask).unwrap();
+        let (request, _) = approvals.request(&ann, request_for(&plan)).unwrap();
         approvals.decide(&bob, &request.id, "1", true, "").unwrap();
-        let grant = approvals.take_grant(&ann, ask).unwrap().expect("approved");
+        let grant = approvals.take_grant(&ann, request_for(&plan)).unwrap().expect("approved");
         approvals.requests.clear();
         drop(grant);
-        assert!(approvals.take_grant(&ann, ask).unwrap().is_none());
+        assert!(approvals.take_grant(&ann, request_for(&plan)).unwrap().is_none());
         assert!(approvals.requested_action(&ann, "c", "1").is_none());
     }
 }

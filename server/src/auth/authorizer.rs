@@ -396,11 +396,10 @@ impl RateLimiter {
 
 #[cfg(test)]
 mod tests {
-    use std::net::{IpAddr, Ipv4Addr};
-
-    use zooscope_protocol::Role;
+    use zooscope_protocol::Role::{self, Admin, Operator, Viewer};
 
     use super::*;
+    use crate::auth::tests::principal;
 
     fn authorizer(toml: &str, read_only: bool) -> (tempfile::TempDir, Authorizer) {
         let folder = tempfile::tempdir().unwrap();
@@ -411,27 +410,14 @@ mod tests {
         (folder, Authorizer::new(policy, read_only, production, actions, freeze))
     }
 
-    fn principal(role: Role) -> Principal {
-        let loopback = Principal::loopback(IpAddr::V4(Ipv4Addr::LOCALHOST), role);
-        Principal { authenticated_at: Some(Instant::now()), ..loopback }
-    }
-
     fn paths(paths: &[&str]) -> BTreeSet<ZnodePath> {
         paths.iter().map(|path| ZnodePath::parse(path).unwrap()).collect()
     }
 
-    fn code(
-        authorizer: &Authorizer,
-        role: Role,
-        permission: Permission,
-        at: &[&str],
-        justification: &Justification<'_>,
-    ) -> Option<RefusalCode> {
-        let permissions = BTreeSet::from([permission]);
-        authorizer
-            .authorize(&principal(role), &permissions, &paths(at), "c", justification)
-            .err()
-            .map(|refusal| refusal.code)
+    fn code(authorizer: &Authorizer, role: Role, permission: Permission, at: &[&str]) -> Option<RefusalCode> {
+        let permit =
+            authorizer.authorize(&principal("ann", role), &[permission].into(), &paths(at), "c", &JUSTIFIED);
+        permit.err().map(|refusal| refusal.code)
     }
 
     const JUSTIFIED: Justification<'static> =
@@ -439,19 +425,19 @@ mod tests {
 
     #[test]
     fn permissions_by_role_and_policy() {
-        type May = fn(Role, Permission) -> bool;
-        let policies: [(&str, May); 6] = [
+        type IsAllowed = fn(Role, Permission) -> bool;
+        let policies: [(&str, IsAllowed); 6] = [
             ("", |role, permission| role >= permission.min_role()),
             ("[[policy]]\npath = '/**'\ndeny = { admin = ['*'] }", |_, _| false),
             ("[[policy]]\npath = '/x/**'\ndeny = { viewer = ['*'] }", |role, permission| {
-                role > Role::Viewer && role >= permission.min_role()
+                role > Viewer && role >= permission.min_role()
             }),
             ("[[policy]]\npath = '/x/**'\nallow = { operator = ['*'] }", |role, permission| {
-                if permission.writes() { role >= Role::Operator } else { role >= permission.min_role() }
+                if permission.writes() { role >= Operator } else { role >= permission.min_role() }
             }),
             ("[[policy]]\npath = '/x/**'\nallow = { admin = ['release'] }", |role, permission| {
                 if permission.writes() {
-                    role == Role::Admin && permission == Permission::Release
+                    role == Admin && permission == Permission::Release
                 } else {
                     role >= permission.min_role()
                 }
@@ -461,18 +447,19 @@ mod tests {
             }),
         ];
         let mut cells = 0;
-        for (toml, expected) in policies {
+        for (toml, is_allowed) in policies {
             for permission in Permission::all() {
-                for role in [Role::Viewer, Role::Operator, Role::Admin] {
+                for role in [Viewer, Operator, Admin] {
                     for at in ["/x/y", "/x/y/z"] {
                         let (_folder, authorizer) = authorizer(toml, false);
-                        let refused = code(&authorizer, role, permission, &[at], &JUSTIFIED);
-                        let right = if expected(role, permission) {
-                            refused.is_none()
-                        } else {
-                            refused == Some(RefusalCode::Forbidden)
-                        };
-                        assert!(right, "{} by {role} at {at} under {toml:?}: {refused:?}", permission.name());
+                        let refused = code(&authorizer, role, permission, &[at]);
+                        let expected = (!is_allowed(role, permission)).then_some(RefusalCode::Forbidden);
+                        assert_eq!(
+                            refused,
+                            expected,
+                            "{} by {role} at {at} under {toml:?}",
+                            permission.name()
+                        );
                         cells += 1;
                     }
                 }
@@ -485,8 +472,8 @@ mod tests {
     fn every_path_is_checked() {
         let (_folder, authorizer) =
             authorizer("[[policy]]\npath = '/b/**'\ndeny = { admin = ['release'] }", false);
-        assert_eq!(code(&authorizer, Role::Admin, Permission::Release, &["/a"], &JUSTIFIED), None);
-        let refused = code(&authorizer, Role::Admin, Permission::Release, &["/a", "/b/c"], &JUSTIFIED);
+        assert_eq!(code(&authorizer, Admin, Permission::Release, &["/a"]), None);
+        let refused = code(&authorizer, Admin, Permission::Release, &["/a", "/b/c"]);
         assert_eq!(refused, Some(RefusalCode::Forbidden));
     }
 
@@ -495,12 +482,11 @@ mod tests {
         let (_folder, authorizer) =
             authorizer("[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }", false);
         for permission in Permission::all().filter(|permission| permission.writes()) {
-            let refused =
-                code(&authorizer, Role::Operator, permission, &["/open/x", "/hidden/x"], &JUSTIFIED);
+            let refused = code(&authorizer, Operator, permission, &["/open/x", "/hidden/x"]);
             assert_eq!(refused, Some(RefusalCode::Forbidden), "{}", permission.name());
         }
-        assert_eq!(code(&authorizer, Role::Operator, Permission::Release, &["/open/x"], &JUSTIFIED), None);
-        assert_eq!(code(&authorizer, Role::Admin, Permission::Release, &["/hidden/x"], &JUSTIFIED), None);
+        assert_eq!(code(&authorizer, Operator, Permission::Release, &["/open/x"]), None);
+        assert_eq!(code(&authorizer, Admin, Permission::Release, &["/hidden/x"]), None);
     }
 
     #[test]
@@ -511,31 +497,26 @@ mod tests {
                     [[policy]]\npath = '/y/**'\nrequire = { typed = true, reason = true }\n\
                     [[policy]]\npath = '/slow/**'\nrate = '2/1h/user'";
         let (_folder, authorizer) = authorizer(toml, false);
-        let ask = |at: &str, justification: &Justification<'_>| {
-            code(&authorizer, Role::Admin, Permission::Release, &[at], justification)
-        };
-        assert_eq!(ask("/t/x", &JUSTIFIED), Some(RefusalCode::NoTicket));
-        assert_eq!(
-            ask("/t/x", &Justification { ticket: Some("CHG-1"), ..JUSTIFIED }),
-            Some(RefusalCode::NoTicket)
-        );
-        assert_eq!(ask("/t/x", &Justification { ticket: Some("INC-1"), ..JUSTIFIED }), None);
-        assert_eq!(ask("/s/x", &JUSTIFIED), None);
-        let mut stale = principal(Role::Admin);
-        stale.authenticated_at = None;
-        let permissions = BTreeSet::from([Permission::Release]);
-        let refused =
-            authorizer.authorize(&stale, &permissions, &paths(&["/s/x"]), "c", &JUSTIFIED).unwrap_err();
-        assert_eq!(refused.code, RefusalCode::StepUp);
-        assert_eq!(ask("/two/x", &JUSTIFIED), Some(RefusalCode::NeedsApproval));
-        assert_eq!(ask("/two/x", &Justification { approved: true, ..JUSTIFIED }), None);
-        assert_eq!(
-            ask("/y/x", &Justification { confirmed: false, ..JUSTIFIED }),
-            Some(RefusalCode::NotConfirmed)
-        );
-        assert_eq!(ask("/y/x", &Justification { reason: "  ", ..JUSTIFIED }), Some(RefusalCode::NoReason));
-        assert_eq!([ask("/slow/x", &JUSTIFIED), ask("/slow/x", &JUSTIFIED)], [None, None]);
-        assert_eq!(ask("/slow/x", &JUSTIFIED), Some(RefusalCode::TooMany));
+        let (ann, permissions) = (principal("ann", Admin), [Permission::Release].into());
+        for (path, justification, expected) in [
+            ("/t/x", JUSTIFIED, Some(RefusalCode::NoTicket)),
+            ("/t/x", Justification { ticket: Some("CHG-1"), ..JUSTIFIED }, Some(RefusalCode::NoTicket)),
+            ("/t/x", Justification { ticket: Some("INC-1"), ..JUSTIFIED }, None),
+            ("/s/x", JUSTIFIED, None),
+            ("/two/x", JUSTIFIED, Some(RefusalCode::NeedsApproval)),
+            ("/two/x", Justification { approved: true, ..JUSTIFIED }, None),
+            ("/y/x", Justification { confirmed: false, ..JUSTIFIED }, Some(RefusalCode::NotConfirmed)),
+            ("/y/x", Justification { reason: "  ", ..JUSTIFIED }, Some(RefusalCode::NoReason)),
+            ("/slow/x", JUSTIFIED, None),
+            ("/slow/x", JUSTIFIED, None),
+            ("/slow/x", JUSTIFIED, Some(RefusalCode::TooMany)),
+        ] {
+            let permit = authorizer.authorize(&ann, &permissions, &paths(&[path]), "c", &justification);
+            assert_eq!(permit.err().map(|refusal| refusal.code), expected, "{path} {justification:?}");
+        }
+        let stale = Principal { authenticated_at: None, ..ann };
+        let permit = authorizer.authorize(&stale, &permissions, &paths(&["/s/x"]), "c", &JUSTIFIED);
+        assert_eq!(permit.unwrap_err().code, RefusalCode::StepUp);
     }
 
     #[test]
@@ -543,10 +524,10 @@ mod tests {
         let (_folder, authorizer) = authorizer("", false);
         let permissions = BTreeSet::from([Permission::Delete]);
         let requirements =
-            authorizer.check(&principal(Role::Admin), &permissions, &paths(&["/a"]), "prod").unwrap();
+            authorizer.check(&principal("ann", Admin), &permissions, &paths(&["/a"]), "prod").unwrap();
         assert!(requirements.reason && requirements.typed_confirmation);
         let requirements =
-            authorizer.check(&principal(Role::Admin), &permissions, &paths(&["/a"]), "test").unwrap();
+            authorizer.check(&principal("ann", Admin), &permissions, &paths(&["/a"]), "test").unwrap();
         assert!(!requirements.reason && !requirements.typed_confirmation);
     }
 
@@ -556,34 +537,22 @@ mod tests {
         let (_other, frozen) = authorizer("", false);
         frozen.freeze.set(Some("ann".into()), "incident").unwrap();
         for permission in Permission::all().filter(|permission| permission.writes()) {
-            assert_eq!(
-                code(&read_only, Role::Admin, permission, &["/a"], &JUSTIFIED),
-                Some(RefusalCode::ReadOnly)
-            );
-            assert_eq!(
-                code(&frozen, Role::Admin, permission, &["/a"], &JUSTIFIED),
-                Some(RefusalCode::Frozen)
-            );
+            assert_eq!(code(&read_only, Admin, permission, &["/a"]), Some(RefusalCode::ReadOnly));
+            assert_eq!(code(&frozen, Admin, permission, &["/a"]), Some(RefusalCode::Frozen));
         }
-        assert_eq!(
-            code(&frozen, Role::Operator, Permission::Unfreeze, &[], &JUSTIFIED),
-            Some(RefusalCode::Forbidden)
-        );
-        assert_eq!(code(&frozen, Role::Admin, Permission::Unfreeze, &[], &JUSTIFIED), None);
+        assert_eq!(code(&frozen, Operator, Permission::Unfreeze, &[]), Some(RefusalCode::Forbidden));
+        assert_eq!(code(&frozen, Admin, Permission::Unfreeze, &[]), None);
         frozen.freeze.set(None, "").unwrap();
-        assert_eq!(code(&frozen, Role::Admin, Permission::Delete, &["/a"], &JUSTIFIED), None);
+        assert_eq!(code(&frozen, Admin, Permission::Delete, &["/a"]), None);
     }
 
     #[test]
     fn actions_are_rate_limited_per_person() {
         let (_folder, authorizer) = authorizer("", false);
         for _ in 0..10 {
-            assert_eq!(code(&authorizer, Role::Operator, Permission::Release, &["/a"], &JUSTIFIED), None);
+            assert_eq!(code(&authorizer, Operator, Permission::Release, &["/a"]), None);
         }
-        assert_eq!(
-            code(&authorizer, Role::Operator, Permission::Release, &["/a"], &JUSTIFIED),
-            Some(RefusalCode::TooMany)
-        );
+        assert_eq!(code(&authorizer, Operator, Permission::Release, &["/a"]), Some(RefusalCode::TooMany));
     }
 
     #[test]
@@ -591,7 +560,7 @@ mod tests {
         let (_folder, authorizer) = authorizer("", false);
         let permissions = BTreeSet::from([Permission::Release]);
         let permit = authorizer
-            .authorize(&principal(Role::Admin), &permissions, &paths(&["/a", "/b"]), "c", &JUSTIFIED)
+            .authorize(&principal("ann", Admin), &permissions, &paths(&["/a", "/b"]), "c", &JUSTIFIED)
             .unwrap();
         assert!(permit.covers("c", &paths(&["/a"])));
         assert!(!permit.covers("c", &paths(&["/a", "/x"])));

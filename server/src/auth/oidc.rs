@@ -359,7 +359,6 @@ enum RequestError {
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
 
     use super::*;
 
@@ -368,7 +367,7 @@ mod tests {
         let toml = "mode = 'oidc'\n[oidc]\nissuer = 'http://127.0.0.1:1'\nclient_id = 'zooscope'\n\
                     redirect_url = 'http://127.0.0.1:9180/oidc/callback'\nroles = { admin = ['zk'] }";
         let provider = Provider::new(crate::config::auth::tests::check(toml).unwrap().oidc.unwrap()).unwrap();
-        let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
+        let address = crate::auth::tests::LOCALHOST;
         for (age, is_known) in [(Duration::ZERO, true), (Provider::LOGIN_LIFETIME, false)] {
             let login = PendingLogin {
                 nonce: Nonce::new("nonce".into()),

@@ -215,10 +215,7 @@ impl Policy {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn policy(toml: &str) -> Policy {
-        crate::config::policy::tests::policy(toml)
-    }
+    use crate::config::policy::tests::policy;
 
     fn allows(policy: &Policy, role: Role, permission: Permission, path: &str) -> bool {
         policy.check(role, permission, "c", &ZnodePath::parse(path).unwrap()).is_ok()

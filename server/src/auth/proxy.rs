@@ -57,24 +57,21 @@ pub(super) fn authenticate(
 
 #[cfg(test)]
 pub(super) mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
 
-    use axum::http::HeaderName;
     use zooscope_protocol::Role;
 
     use super::*;
+    use crate::auth::tests::headers;
     use crate::config::auth::tests::check;
+    use crate::secret::tests::secret_file;
 
     pub(in crate::auth) fn config() -> Proxy {
-        let folder = tempfile::tempdir().unwrap();
-        let secret = folder.path().join("secret");
-        std::fs::write(&secret, "0123456789abcdef").unwrap();
-        std::fs::set_permissions(&secret, std::fs::Permissions::from_mode(0o600)).unwrap();
+        let secret = secret_file("0123456789abcdef");
         let toml = format!(
             "mode = 'proxy'\n[proxy]\nfrom = ['10.0.0.0/8', '2001:db8::1/128']\nuser_header = 'X-Forwarded-User'\n\
              groups_header = 'X-Forwarded-Groups'\nsecret_header = 'X-Proxy-Secret'\nsecret_file = '{}'\n\
              roles = {{ admin = ['zk'], viewer = ['user:bob'] }}",
-            secret.display()
+            secret.path().display()
         );
         check(&toml).unwrap().proxy.unwrap()
     }
@@ -118,12 +115,9 @@ pub(super) mod tests {
             (proxy, &[("user-agent", "GoogleHC/1.0"), ann, zk], None),
         ];
         for (peer, pairs, role) in cases {
-            let mut headers = HeaderMap::new();
-            for (name, value) in *pairs {
-                headers.append(name.parse::<HeaderName>().unwrap(), value.parse().unwrap());
-            }
             let peer: IpAddr = peer.parse().unwrap();
-            let found = authenticate(&config, &headers, peer, peer).ok().map(|principal| principal.role);
+            let found =
+                authenticate(&config, &headers(pairs), peer, peer).ok().map(|principal| principal.role);
             assert_eq!(found, *role, "{peer} {pairs:?}");
         }
     }

@@ -259,11 +259,9 @@ fn end_oldest(sessions: &mut HashMap<SessionKey, Session>, matches: impl Fn(&Ses
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
 
     use super::*;
-
-    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    use crate::auth::tests::{LOCALHOST, principal};
 
     fn open(idle: Duration, absolute: Duration) -> Sessions {
         Sessions::open(idle, absolute, Path::new("/nowhere"), |_| String::new())
@@ -271,25 +269,24 @@ mod tests {
 
     #[test]
     fn session_ends_by_timeout_or_logout() {
-        let mut ann = Principal::loopback(HERE, Role::Admin);
-        ann.authenticated_at = Some(Instant::now());
+        let ann = principal("ann", Role::Admin);
         let sessions = open(Duration::from_millis(60), Duration::from_millis(200));
         let id = sessions.start(ann.clone(), "", None);
-        let found = sessions.find(&id, HERE).unwrap();
+        let found = sessions.find(&id, LOCALHOST).unwrap();
         assert!(found.authenticated_within(Duration::from_secs(1)));
-        assert!(sessions.find(&format!("{id}0"), HERE).is_none());
+        assert!(sessions.find(&format!("{id}0"), LOCALHOST).is_none());
         let key = found.session.unwrap();
         assert!(sessions.is_valid(&key));
         sessions.end(&key);
-        assert!(sessions.find(&id, HERE).is_none() && !sessions.is_valid(&key));
+        assert!(sessions.find(&id, LOCALHOST).is_none() && !sessions.is_valid(&key));
 
         let id = sessions.start(ann.clone(), "", None);
         std::thread::sleep(Duration::from_millis(80));
-        assert!(sessions.find(&id, HERE).is_none(), "it was not used");
+        assert!(sessions.find(&id, LOCALHOST).is_none(), "it was not used");
         let id = sessions.start(ann, "", None);
         let used = (0..12).take_while(|_| {
             std::thread::sleep(Duration::from_millis(20));
-            sessions.find(&id, HERE).is_some()
+            sessions.find(&id, LOCALHOST).is_some()
         });
         assert!(used.count() < 12, "use does not extend the absolute time");
     }
@@ -297,41 +294,43 @@ mod tests {
     #[test]
     fn sessions_per_person_are_limited() {
         let sessions = open(Duration::from_secs(60), Duration::from_secs(60));
-        let ids: Vec<_> =
-            (0..25).map(|_| sessions.start(Principal::loopback(HERE, Role::Admin), "", None)).collect();
+        let ids: Vec<_> = (0..25).map(|_| sessions.start(principal("ann", Role::Admin), "", None)).collect();
         assert_eq!(
-            ids.iter().filter(|id| sessions.find(id, HERE).is_some()).count(),
+            ids.iter().filter(|id| sessions.find(id, LOCALHOST).is_some()).count(),
             Sessions::MAX_SESSIONS_PER_PERSON
         );
-        assert!(sessions.find(&ids[24], HERE).is_some());
+        assert!(sessions.find(&ids[24], LOCALHOST).is_some());
     }
 
     #[test]
     fn person_lists_and_ends_own_sessions() {
-        let person = |subject: &str| Principal {
-            subject: subject.to_owned(),
-            ..Principal::loopback(HERE, Role::Viewer)
-        };
+        let person = |subject| principal(subject, Role::Viewer);
         let sessions = open(Duration::from_secs(60), Duration::from_secs(600));
-        let mine: Vec<_> =
-            ["one", "two", "three"].map(|agent| sessions.start(person("ann"), agent, None)).into();
+        let ids = ["one", "two", "three"].map(|agent| sessions.start(person("ann"), agent, None));
         let other = sessions.start(person("bob"), &"x".repeat(1_000), Some(Duration::from_secs(300)));
-        let there = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
+        let remote = IpAddr::from([192, 0, 2, 7]);
         std::thread::sleep(Duration::from_millis(5));
-        let ann = sessions.find(&mine[1], there).unwrap();
+        let ann = sessions.find(&ids[1], remote).unwrap();
         let known = sessions.list_for(&ann);
         assert_eq!(known.len(), 3);
-        assert_eq!((known[0].agent.as_str(), known[0].address), ("two", there), "the one that was used last");
-        assert!(known.iter().all(|one| one.left_ms <= 60_000));
-        assert!(known.iter().all(|one| mine.iter().all(|id| *id != one.id)), "this is not the secret id");
-        assert!(known.iter().all(|one| sessions.find(&one.id, HERE).is_none()));
+        assert_eq!(
+            (known[0].agent.as_str(), known[0].address),
+            ("two", remote),
+            "the one that was used last"
+        );
+        assert!(known.iter().all(|session| session.left_ms <= 60_000));
+        assert!(
+            known.iter().all(|session| ids.iter().all(|id| *id != session.id)),
+            "this is not the secret id"
+        );
+        assert!(known.iter().all(|session| sessions.find(&session.id, LOCALHOST).is_none()));
         let bob = sessions.list_for(&person("bob"));
         assert!(bob[0].agent.len() == MAX_AGENT_CHARS && bob[0].left_ms > 60_000, "a longer idle time");
 
         assert_eq!(sessions.end_for("ann", |_, name| name == bob[0].id), 0, "Ann cannot end sessions of Bob");
         assert_eq!(sessions.end_for("ann", |key, _| Some(*key) != ann.session), 2);
-        assert!(sessions.find(&mine[0], HERE).is_none() && sessions.find(&mine[1], HERE).is_some());
-        assert!(sessions.find(&other, HERE).is_some());
+        assert!(sessions.find(&ids[0], LOCALHOST).is_none() && sessions.find(&ids[1], LOCALHOST).is_some());
+        assert!(sessions.find(&other, LOCALHOST).is_some());
         assert_eq!(sessions.end_for("ann", |key, _| Some(*key) == ann.session), 1);
         assert!(sessions.list_for(&ann).is_empty());
     }

@@ -282,13 +282,15 @@ mod tests {
         IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, last))
     }
 
+    fn fail(throttle: &LoginThrottle, names: &[&str], times: usize) {
+        names.repeat(times).iter().for_each(|name| throttle.record_failure(name, address(1)));
+    }
+
     #[test]
     fn other_names_do_not_evict_failures() {
         let folder = tempfile::tempdir().unwrap();
         let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
-        for _ in 0..8 {
-            throttle.record_failure("ann", address(1));
-        }
+        fail(&throttle, &["ann"], 8);
         let before = throttle.check("ann", address(1)).unwrap_err();
         for name in 0..100_000 {
             throttle.record_failure(&format!("name{name}"), address((name % 200) as u8));
@@ -310,10 +312,7 @@ mod tests {
         let open = || LoginThrottle::open(["ann".to_owned(), "bob".to_owned()].iter(), folder.path());
         let throttle = open();
         assert!(!throttle.has_unsaved());
-        for _ in 0..8 {
-            throttle.record_failure("ann", address(1));
-            throttle.record_failure("nobody", address(1));
-        }
+        fail(&throttle, &["ann", "nobody"], 8);
         assert!(throttle.has_unsaved());
         throttle.save();
         assert!(!throttle.has_unsaved());
@@ -334,9 +333,7 @@ mod tests {
     fn stranger_cannot_lock_out_an_account() {
         let folder = tempfile::tempdir().unwrap();
         let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
-        for _ in 0..20 {
-            throttle.record_failure("ann", address(1));
-        }
+        fail(&throttle, &["ann"], 20);
         assert!(throttle.check("ann", address(1)).is_err());
         assert_eq!(throttle.check("ann", address(2)), Ok(()));
     }
@@ -373,16 +370,10 @@ mod tests {
     fn known_and_unknown_names_wait_equally() {
         let folder = tempfile::tempdir().unwrap();
         let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
-        for _ in 0..4 {
-            throttle.record_failure("ann", address(1));
-            throttle.record_failure("nobody", address(1));
-        }
+        fail(&throttle, &["ann", "nobody"], 4);
         assert_eq!(throttle.check("ann", address(1)), Ok(()));
         assert_eq!(throttle.check("nobody", address(1)), Ok(()));
-        for _ in 0..4 {
-            throttle.record_failure("ann", address(1));
-            throttle.record_failure("nobody", address(1));
-        }
+        fail(&throttle, &["ann", "nobody"], 4);
         let waits = ["ann", "nobody"].map(|name| throttle.check(name, address(1)).unwrap_err().as_secs());
         assert_eq!(waits[0], waits[1]);
         throttle.record_success("ann", address(1));

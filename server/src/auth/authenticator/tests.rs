@@ -1,13 +1,13 @@
 use std::collections::BTreeMap;
 
-use axum::http::HeaderName;
 use zooscope_protocol::{Role, Timestamp};
 
 use super::*;
 use crate::auth::password::Phc;
 use crate::auth::settings::{Token, User};
+use crate::auth::tests::{LOCALHOST, headers};
 
-fn new_authenticator(mode: AuthMode) -> Authenticator {
+fn settings(mode: AuthMode) -> Auth {
     let user =
         |password, role| User { password: Phc::hash(password).unwrap(), role, approver: false, idle: None };
     let users = BTreeMap::from([("ann".to_owned(), user("correct horse", Role::Operator))]);
@@ -17,7 +17,7 @@ fn new_authenticator(mode: AuthMode) -> Authenticator {
         (sha256(b"t0ken"), token("ci", expires)),
         (sha256(b"old"), token("old", Timestamp(1))),
     ]);
-    let auth = Auth {
+    Auth {
         mode,
         loopback_role: Role::Admin,
         users: if mode == AuthMode::Static { users } else { BTreeMap::new() },
@@ -26,35 +26,28 @@ fn new_authenticator(mode: AuthMode) -> Authenticator {
         oidc: None,
         idle: Duration::from_secs(60),
         absolute: Duration::from_secs(60),
-    };
+    }
+}
+
+fn new_authenticator(auth: Auth) -> Authenticator {
     let folder = tempfile::tempdir().unwrap();
     Authenticator::new(auth, Cookies::default(), vec!["10.0.0.0/8".parse().unwrap()], folder.path()).unwrap()
 }
 
-fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
-    let pair = |(name, value): &(&str, &str)| (name.parse::<HeaderName>().unwrap(), value.parse().unwrap());
-    let mut map = HeaderMap::new();
-    pairs.iter().map(pair).for_each(|(name, value)| {
-        map.append(name, value);
-    });
-    map
+async fn sign_in(authenticator: &Authenticator, name: &str, password: &str) -> Result<Principal, Refusal> {
+    authenticator.sign_in(name, Zeroizing::new(password.to_owned()), LOCALHOST).await
 }
-
-const ADDRESS: &str = "127.0.0.1";
 
 #[tokio::test]
 async fn password_login_starts_session() {
-    let authenticator = new_authenticator(AuthMode::Static);
-    let address = ADDRESS.parse().unwrap();
-    let sign_in = async |name: &str, password: &str| {
-        authenticator.sign_in(name, Zeroizing::new(password.to_owned()), address).await
-    };
+    let authenticator = new_authenticator(settings(AuthMode::Static));
+    let sign_in = |name, password| sign_in(&authenticator, name, password);
     let known_name = sign_in("ann", "wrong").await.unwrap_err();
     assert_eq!(known_name, sign_in("bob", "wrong").await.unwrap_err(), "the error reveals which names exist");
     let ann = sign_in("ann", "correct horse").await.unwrap();
     assert_eq!((ann.subject.as_str(), ann.role), ("local:ann", Role::Operator));
     let id = authenticator.start_session(ann, "a browser").unwrap();
-    let authenticate = |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), address);
+    let authenticate = |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), LOCALHOST);
     let cookie = format!("other=1; zooscope={id}");
     let ann = authenticate(&[("cookie", &cookie)]).unwrap().unwrap();
     assert!(authenticator.is_valid(&ann));
@@ -75,19 +68,16 @@ async fn password_login_starts_session() {
 #[tokio::test]
 async fn login_time_does_not_reveal_user_names() {
     const TRIALS: usize = 15;
-    let mut auth = Auth::clone(&new_authenticator(AuthMode::Static).auth());
+    let mut auth = settings(AuthMode::Static);
     let ann = auth.users["ann"].clone();
     auth.users.extend((0..TRIALS).map(|number| (format!("known{number}"), ann.clone())));
-    let folder = tempfile::tempdir().unwrap();
-    let authenticator = Authenticator::new(auth, Cookies::default(), Vec::new(), folder.path()).unwrap();
-    let address = ADDRESS.parse().unwrap();
+    let authenticator = new_authenticator(auth);
     let mut times = [Vec::new(), Vec::new()];
     // Alternate, so that other load on the machine affects both equally.
     for number in 0..TRIALS {
         for (times, kind) in times.iter_mut().zip(["known", "unknown"]) {
             let start = Instant::now();
-            let wrong = Zeroizing::new("wrong wrong".to_owned());
-            assert!(authenticator.sign_in(&format!("{kind}{number}"), wrong, address).await.is_err());
+            assert!(sign_in(&authenticator, &format!("{kind}{number}"), "wrong wrong").await.is_err());
             times.push(start.elapsed().as_secs_f64());
         }
     }
@@ -100,14 +90,13 @@ async fn login_time_does_not_reveal_user_names() {
 
 #[tokio::test]
 async fn role_change_ends_session() {
-    let authenticator = new_authenticator(AuthMode::Static);
-    let address = ADDRESS.parse().unwrap();
-    let sign_in = || authenticator.sign_in("ann", Zeroizing::new("correct horse".to_owned()), address);
+    let authenticator = new_authenticator(settings(AuthMode::Static));
+    let sign_in = || sign_in(&authenticator, "ann", "correct horse");
     let ann = sign_in().await.unwrap();
     let id = authenticator.start_session(ann, "a browser").unwrap();
-    let ann = authenticator.sessions.find(&id, address).unwrap();
+    let ann = authenticator.sessions.find(&id, LOCALHOST).unwrap();
     let bearer = headers(&[("authorization", "Bearer t0ken")]);
-    let program = authenticator.authenticate(&bearer, address).unwrap().unwrap();
+    let program = authenticator.authenticate(&bearer, LOCALHOST).unwrap().unwrap();
     let mut auth = Auth::clone(&authenticator.auth());
     assert_eq!(authenticator.reload(&auth), Ok(0));
     assert!(authenticator.is_valid(&ann) && authenticator.is_valid(&program), "nothing changed");
@@ -128,9 +117,8 @@ async fn role_change_ends_session() {
 
 #[tokio::test]
 async fn reload_during_login_requires_new_login() {
-    let authenticator = new_authenticator(AuthMode::Static);
-    let address = ADDRESS.parse().unwrap();
-    let sign_in = || authenticator.sign_in("ann", Zeroizing::new("correct horse".to_owned()), address);
+    let authenticator = new_authenticator(settings(AuthMode::Static));
+    let sign_in = || sign_in(&authenticator, "ann", "correct horse");
     let ann = sign_in().await.unwrap();
     let mut auth = Auth::clone(&authenticator.auth());
     auth.users.get_mut("ann").unwrap().role = Role::Viewer;
@@ -143,10 +131,9 @@ async fn reload_during_login_requires_new_login() {
 
 #[test]
 fn tokens_are_identified_by_hash_not_name() {
-    let authenticator = new_authenticator(AuthMode::Static);
+    let authenticator = new_authenticator(settings(AuthMode::Static));
     let bearer = |text: &str| headers(&[("authorization", &format!("Bearer {text}"))]);
-    let identify =
-        |text: &str| authenticator.authenticate(&bearer(text), ADDRESS.parse().unwrap()).unwrap().unwrap();
+    let identify = |text: &str| authenticator.authenticate(&bearer(text), LOCALHOST).unwrap().unwrap();
     let mut auth = Auth::clone(&authenticator.auth());
     let token = auth.tokens[&sha256(b"t0ken")].clone();
     auth.tokens.insert(sha256(b"n3w"), Token { role: Role::Operator, ..token.clone() });
@@ -162,43 +149,35 @@ fn tokens_are_identified_by_hash_not_name() {
 
 #[test]
 fn proxy_principal_expires_and_ends_on_role_change() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut auth = Auth::clone(&new_authenticator(AuthMode::None).auth());
+    let mut auth = settings(AuthMode::None);
     (auth.mode, auth.proxy) = (AuthMode::Proxy, Some(proxy::tests::config()));
-    let authenticator =
-        Authenticator::new(auth.clone(), Cookies::default(), Vec::new(), folder.path()).unwrap();
-    let ann =
-        Principal { mode: AuthMode::Proxy, ..Principal::loopback(ADDRESS.parse().unwrap(), Role::Admin) };
+    let authenticator = new_authenticator(auth.clone());
+    let ann = Principal { mode: AuthMode::Proxy, ..Principal::loopback(LOCALHOST, Role::Admin) };
     let long_ago = Instant::now().checked_sub(Authenticator::PROXY_STREAM_LIFETIME).unwrap();
     authenticator.config.write().external_roles_changed_at = long_ago;
-    assert!(
-        authenticator.is_valid(&ann)
-            && !authenticator.is_valid(&Principal { role_checked_at: long_ago, ..ann.clone() })
-    );
+    assert!(authenticator.is_valid(&ann));
+    assert!(!authenticator.is_valid(&Principal { role_checked_at: long_ago, ..ann.clone() }));
     auth.proxy.as_mut().unwrap().roles = Default::default();
     assert_eq!(authenticator.reload(&auth), Ok(0), "proxy users have no session");
-    assert!(
-        !authenticator.is_valid(&ann)
-            && authenticator.is_valid(&Principal { role_checked_at: Instant::now(), ..ann.clone() })
-    );
+    assert!(!authenticator.is_valid(&ann));
+    assert!(authenticator.is_valid(&Principal { role_checked_at: Instant::now(), ..ann.clone() }));
 }
 
 #[test]
 fn token_is_valid_until_it_expires() {
-    let authenticator = new_authenticator(AuthMode::Static);
-    let ask = |value: &str| {
-        authenticator.authenticate(&headers(&[("authorization", value)]), ADDRESS.parse().unwrap())
-    };
-    assert_eq!(ask("Bearer t0ken").unwrap().unwrap().subject, "token:ci");
+    let authenticator = new_authenticator(settings(AuthMode::Static));
+    let authenticate =
+        |value: &str| authenticator.authenticate(&headers(&[("authorization", value)]), LOCALHOST);
+    assert_eq!(authenticate("Bearer t0ken").unwrap().unwrap().subject, "token:ci");
     for wrong in ["Bearer old", "Bearer t0ken2", "t0ken", "Basic dDBrZW4=", "Bearer "] {
-        assert_eq!(ask(wrong).unwrap_err().code, RefusalCode::NotSignedIn, "{wrong}");
+        assert_eq!(authenticate(wrong).unwrap_err().code, RefusalCode::NotSignedIn, "{wrong}");
     }
 }
 
 #[test]
 fn forwarded_for_is_read_from_trusted_proxies_only() {
-    let authenticator = new_authenticator(AuthMode::Static);
-    for (peer, forwarded, address) in [
+    let authenticator = new_authenticator(settings(AuthMode::Static));
+    for (peer, forwarded, expected) in [
         ("192.0.2.1", "203.0.113.9", "192.0.2.1"),
         ("10.0.0.1", "203.0.113.9", "203.0.113.9"),
         ("::ffff:10.0.0.1", "203.0.113.9", "203.0.113.9"),
@@ -207,10 +186,7 @@ fn forwarded_for_is_read_from_trusted_proxies_only() {
         ("10.0.0.1", "", "10.0.0.1"),
     ] {
         let headers = headers(&[("x-forwarded-for", forwarded)]);
-        assert_eq!(
-            authenticator.client_address(&headers, peer.parse().unwrap()).to_string(),
-            address,
-            "{peer} {forwarded}"
-        );
+        let address = authenticator.client_address(&headers, peer.parse().unwrap());
+        assert_eq!(address.to_string(), expected, "{peer} {forwarded}");
     }
 }
