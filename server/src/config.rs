@@ -13,7 +13,7 @@ pub(crate) mod recipe;
 mod sources;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ use self::sources::Sources;
 use crate::alerts::Receiver;
 use crate::auth::policy::Policy;
 use crate::auth::settings::Auth;
-use crate::secret::{read_private_file, sha256_hex};
+use crate::secret::{Secret, read_private_file, sha256_hex};
 
 pub use cluster::Cluster;
 pub use dead_letter::DeadLetters;
@@ -128,6 +128,10 @@ fn invalid<T>(key: impl Into<String>, why: impl Into<String>) -> Result<T, Error
     Err(Error::value(key, why))
 }
 
+fn read_secret(key: &str, path: &Path) -> Result<Secret, Error> {
+    Secret::from_file(path).map_err(|why| Error::value(key, why))
+}
+
 fn parse_pattern(key: &str, text: &str) -> Result<PathPattern, Error> {
     PathPattern::parse(text).map_err(|error| Error::value(key, format!("`{text}`: {error}")))
 }
@@ -220,7 +224,7 @@ impl Config {
             history: file.history,
             limits: file.limits,
             thresholds: file.thresholds.parse()?,
-            alerts: alert::parse_alerts(file.alert)?,
+            alerts: file.alert.into_iter().map(alert::parse_alert).collect::<Result<_, _>>()?,
             public_url: file.public_url.as_deref().map(alert::parse_public_url).transpose()?,
             metric_paths: alert::parse_metric_paths(&file.metric)?,
             flags: flags.clone(),
@@ -289,65 +293,55 @@ mod tests {
 
     #[test]
     fn errors_name_the_key() {
-        for (given, toml, says) in [
-            (flags(&["a=h:0"]), "", "--zookeeper"),
-            (flags(&["a b=h:1"]), "", "--zookeeper"),
-            (flags(&["h:1", "h:2"]), "", "default"),
-            (flags(&["a=h:1", "a=h:2"]), "", "`a`"),
-            (Flags::default(), "[[cluster]]\nname = 'a'\nzookeeper = ''", "cluster"),
-            (Flags::default(), "listen = 'nowhere'", "listen"),
-            (Flags::default(), "listen = '0.0.0.0:9180'\nauth.mode = 'none'", "listen"),
-            (Flags::default(), "base_path = '//evil.example'", "base_path"),
-            (Flags::default(), "base_path = 'zooscope'", "base_path"),
-            (Flags::default(), "ops_listen = '9181'", "ops_listen"),
-            (Flags::default(), "lissten = '127.0.0.1:1'", "lissten"),
-            (Flags::default(), "[limits]\njournal_events = 0", "limits.journal_events"),
-            (Flags::default(), "[thresholds]\nheld_s = [60, 30, 600]", "thresholds.held_s"),
-            (Flags::default(), "[thresholds]\nwaiting_s = [0, 30, 60]", "thresholds.waiting_s"),
-            (Flags::default(), "[thresholds]\nqueue_s = 0", "thresholds.queue_s"),
-            (Flags::default(), "[[cluster]]\nzookeeper = 'h:1'\nreply_mib = 0", "cluster.reply_mib"),
-            (Flags::default(), "[[cluster]]\nzookeeper = 'tcp+tls://h:1'", "cluster.tls"),
-            (flags(&["tcp+tls://h:1"]), "", "--zookeeper.tls"),
+        let assert_error = |zookeeper: &[&str], toml: &str, expected: &str| {
+            let error = merge(&flags(zookeeper), toml).expect_err(toml);
+            assert!(error.contains(expected), "{zookeeper:?} {toml}: {error}");
+        };
+        assert_error(&["a=h:0"], "", "--zookeeper");
+        assert_error(&["a b=h:1"], "", "--zookeeper");
+        assert_error(&["h:1", "h:2"], "", "default");
+        assert_error(&["a=h:1", "a=h:2"], "", "`a`");
+        assert_error(&["tcp+tls://h:1"], "", "--zookeeper.tls");
+        for (toml, expected) in [
+            ("listen = 'nowhere'", "listen"),
+            ("listen = '0.0.0.0:9180'\nauth.mode = 'none'", "listen"),
+            ("base_path = '//evil.example'", "base_path"),
+            ("base_path = 'zooscope'", "base_path"),
+            ("ops_listen = '9181'", "ops_listen"),
+            ("lissten = '127.0.0.1:1'", "lissten"),
+            ("[limits]\njournal_events = 0", "limits.journal_events"),
+            ("[thresholds]\nheld_s = [60, 30, 600]", "thresholds.held_s"),
+            ("[thresholds]\nwaiting_s = [0, 30, 60]", "thresholds.waiting_s"),
+            ("[thresholds]\nqueue_s = 0", "thresholds.queue_s"),
+            ("[audit]\nkeep_days = 0", "audit.keep_days"),
+            ("[[alert]]\nformat = 'slack'", "alert.url"),
+            ("[[alert]]\nurl = 'ftp://h/canary'", "alert.url"),
+            ("[[alert]]\nurl_file = '/nowhere'", "alert.url_file"),
+            ("[[alert]]\nurl = 'http://h'\ncodes = ['held long']", "alert.codes"),
+            ("[[alert]]\nurl = 'http://h'\npath = 'locks'", "alert.path"),
+            ("[[metric]]\npath = 'locks'", "metric.path"),
+            ("[history]\nmax_mib = 0", "history.max_mib"),
+            ("[[audit.mask]]\npath = 'secret'", "audit.mask.path"),
+        ] {
+            assert_error(&[], toml, expected);
+        }
+        for (toml, expected) in [
+            ("name = 'a'\nzookeeper = ''", "cluster"),
+            ("zookeeper = 'h:1'\nreply_mib = 0", "cluster.reply_mib"),
+            ("zookeeper = 'tcp+tls://h:1'", "cluster.tls"),
+            ("zookeeper = 'tcp+tls://h:1'\ntls = { ca = '/nowhere/ca' }", "cluster.tls.ca"),
+            ("zookeeper = 'tcp+tls://h:1,g:1'\ntls = { ca = '/nowhere/ca' }", "cluster.zookeeper"),
             (
-                Flags::default(),
-                "[[cluster]]\nzookeeper = 'tcp+tls://h:1'\ntls = { ca = '/nowhere/ca' }",
-                "cluster.tls.ca",
-            ),
-            (
-                Flags::default(),
-                "[[cluster]]\nzookeeper = 'tcp+tls://h:1,g:1'\ntls = { ca = '/nowhere/ca' }",
-                "cluster.zookeeper",
-            ),
-            (
-                Flags::default(),
-                "[[cluster]]\nzookeeper = 'localhost:1'\n[cluster.auth]\nscheme = 'digest'\nuser = 'a'\npassword_file = '/nowhere'",
+                "zookeeper = 'localhost:1'\n[cluster.auth]\nscheme = 'digest'\nuser = 'a'\npassword_file = '/nowhere'",
                 "cluster.auth.password_file",
             ),
-            (
-                Flags::default(),
-                "[[cluster]]\nzookeeper = 'localhost:1'\n[cluster.actor]\nuser = 'a'",
-                "cluster.actor",
-            ),
-            (Flags::default(), "[audit]\nkeep_days = 0", "audit.keep_days"),
-            (Flags::default(), "[[alert]]\nformat = 'slack'", "alert.url"),
-            (Flags::default(), "[[alert]]\nurl = 'ftp://h/canary'", "alert.url"),
-            (Flags::default(), "[[alert]]\nurl_file = '/nowhere'", "alert.url_file"),
-            (Flags::default(), "[[alert]]\nurl = 'http://h'\ncodes = ['held long']", "alert.codes"),
-            (Flags::default(), "[[alert]]\nurl = 'http://h'\npath = 'locks'", "alert.path"),
-            (Flags::default(), "[[metric]]\npath = 'locks'", "metric.path"),
-            (Flags::default(), "[history]\nmax_mib = 0", "history.max_mib"),
-            (Flags::default(), "[[audit.mask]]\npath = 'secret'", "audit.mask.path"),
-            (Flags::default(), "[[cluster]]\nzookeeper = 'h:1'\nadmin = 'https://h:1'", "cluster.admin"),
-            (Flags::default(), "[[cluster]]\nzookeeper = 'h:1'\nadmin = 'h:8080'", "cluster.admin"),
-            (Flags::default(), "[[cluster]]\nzookeeper = 'h:1,g:1'\nadmin = 'http://h:1'", "{host}"),
-            (
-                Flags::default(),
-                "[[cluster]]\nzookeeper = 'h:1'\nsession_timeout_ms = 5",
-                "session_timeout_ms",
-            ),
+            ("zookeeper = 'localhost:1'\n[cluster.actor]\nuser = 'a'", "cluster.actor"),
+            ("zookeeper = 'h:1'\nadmin = 'https://h:1'", "cluster.admin"),
+            ("zookeeper = 'h:1'\nadmin = 'h:8080'", "cluster.admin"),
+            ("zookeeper = 'h:1,g:1'\nadmin = 'http://h:1'", "{host}"),
+            ("zookeeper = 'h:1'\nsession_timeout_ms = 5", "session_timeout_ms"),
         ] {
-            let error = merge(&given, toml).expect_err(toml);
-            assert!(error.contains(says), "{toml}: {error}");
+            assert_error(&[], &format!("[[cluster]]\n{toml}"), expected);
         }
     }
 
@@ -369,12 +363,9 @@ mod tests {
     fn admin_url_is_filled_for_each_server() {
         let admin = |toml: &str| {
             let cluster = merge(&Flags::default(), toml).unwrap().clusters.remove(0);
-            let urls: Vec<_> = cluster
-                .mirror_access
-                .connect
-                .servers()
-                .filter_map(|server| cluster.admin.as_ref().map(|admin| admin.for_server(server)))
-                .collect();
+            let servers = cluster.mirror_access.connect.servers();
+            let urls: Vec<_> =
+                servers.filter_map(|server| Some(cluster.admin.as_ref()?.for_server(server))).collect();
             (urls, cluster.four_letter_words)
         };
         let default = admin("[[cluster]]\nzookeeper = '[::1]:2181,zk2:2182'");

@@ -7,7 +7,7 @@ use axum::http::Uri;
 use serde::Deserialize;
 use zooscope_protocol::{PathPattern, Role, Severity};
 
-use super::{Error, invalid, parse_pattern};
+use super::{Error, invalid, parse_pattern, read_secret};
 use crate::alerts::{Format, Receiver};
 use crate::secret::Secret;
 
@@ -32,15 +32,10 @@ pub(super) struct MetricTable {
     path: String,
 }
 
-pub(super) fn parse_alerts(tables: Vec<AlertTable>) -> Result<Vec<Receiver>, Error> {
-    tables.into_iter().map(parse_alert).collect()
-}
-
-fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
-    let read = |key: &str, path: PathBuf| Secret::from_file(&path).map_err(|why| Error::value(key, why));
+pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
     let url = match (table.url, table.url_file) {
         (Some(url), None) => Secret::new(url),
-        (None, Some(path)) => read("alert.url_file", path)?,
+        (None, Some(path)) => read_secret("alert.url_file", &path)?,
         _ => return invalid("alert.url", "write either `url` or `url_file`"),
     };
     // The error must not contain the URL, because it may be secret.
@@ -65,7 +60,7 @@ fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
         min_severity: table.min_severity.unwrap_or(Severity::Warn),
         path: table.path.map(|path| parse_pattern("alert.path", &path)).transpose()?,
         role: table.role.unwrap_or(Role::Viewer),
-        signing_secret: table.secret_file.map(|path| read("alert.secret_file", path)).transpose()?,
+        signing_secret: table.secret_file.map(|path| read_secret("alert.secret_file", &path)).transpose()?,
     })
 }
 

@@ -9,11 +9,11 @@ use serde::Deserialize;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::{AuthMode, Role};
 
-use super::{Error, invalid, parse_duration};
+use super::{Error, invalid, parse_duration, read_secret};
 use crate::auth::password::Phc;
 use crate::auth::settings::{Auth, Oidc, Proxy, Roles, Token, User};
 use crate::clock;
-use crate::secret::{Secret, read_private_file};
+use crate::secret::read_private_file;
 
 const DEFAULT_IDLE: Duration = Duration::from_secs(15 * 60);
 const DEFAULT_ABSOLUTE: Duration = Duration::from_secs(8 * 3_600);
@@ -105,9 +105,9 @@ impl AuthTable {
             }
         };
         let absolute =
-            session_lifetime("auth.absolute", self.absolute.as_deref(), DEFAULT_ABSOLUTE, MAX_ABSOLUTE)?;
+            session_lifetime("auth.absolute", &self.absolute, MAX_ABSOLUTE)?.unwrap_or(DEFAULT_ABSOLUTE);
         let default_idle = if mode == AuthMode::Key { absolute } else { DEFAULT_IDLE.min(absolute) };
-        let idle = session_lifetime("auth.idle", self.idle.as_deref(), default_idle, absolute)?;
+        let idle = session_lifetime("auth.idle", &self.idle, absolute)?.unwrap_or(default_idle);
         let users = self.parse_users(absolute)?;
         let tokens = parse_tokens(self.token)?;
         for (key, is_set, needed_in) in [
@@ -162,10 +162,7 @@ impl AuthTable {
                 let why = "only viewers can have their own `idle`, so that unattended screens cannot change anything";
                 return invalid(key, why);
             }
-            let idle = match table.idle.as_deref() {
-                None => None,
-                given => Some(session_lifetime(&key, given, absolute, absolute)?),
-            };
+            let idle = session_lifetime(&key, &table.idle, absolute)?;
             let user = User { password, role: table.role, approver: table.approver, idle };
             if users.insert(table.name.clone(), user).is_some() {
                 return invalid(key, "there are two users with this name");
@@ -175,15 +172,10 @@ impl AuthTable {
     }
 }
 
-fn session_lifetime(
-    key: &str,
-    text: Option<&str>,
-    default: Duration,
-    max: Duration,
-) -> Result<Duration, Error> {
-    let Some(text) = text else { return Ok(default) };
+fn session_lifetime(key: &str, text: &Option<String>, max: Duration) -> Result<Option<Duration>, Error> {
+    let Some(text) = text else { return Ok(None) };
     let is_valid = |time: &Duration| (Duration::from_secs(60)..=max).contains(time);
-    parse_duration(text).filter(is_valid).ok_or_else(|| {
+    parse_duration(text).filter(is_valid).map(Some).ok_or_else(|| {
         let max = max.as_secs() / 60;
         Error::value(key, format!("`{text}` is not valid; write a time from 1m to {max}m, such as 15m or 8h"))
     })
@@ -242,8 +234,7 @@ fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
         return invalid("auth.proxy.secret_header", "must not be the same as `user_header`");
     }
     let groups_header = table.groups_header.as_deref();
-    let secret =
-        Secret::from_file(&table.secret_file).map_err(|why| Error::value("auth.proxy.secret_file", why))?;
+    let secret = read_secret("auth.proxy.secret_file", &table.secret_file)?;
     if secret.expose().len() < 16 {
         return invalid("auth.proxy.secret_file", "the secret must have at least 16 characters");
     }
@@ -286,9 +277,9 @@ fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
     if table.roles.is_empty() {
         return invalid("auth.oidc.roles", "required, because nobody could sign in without it");
     }
-    let secret = table.client_secret_file.as_deref().map(Secret::from_file).transpose();
+    let secret = table.client_secret_file.map(|path| read_secret("auth.oidc.client_secret_file", &path));
     Ok(Oidc {
-        client_secret: secret.map_err(|why| Error::value("auth.oidc.client_secret_file", why))?,
+        client_secret: secret.transpose()?,
         issuer: table.issuer,
         client_id: table.client_id,
         redirect_url: table.redirect_url,

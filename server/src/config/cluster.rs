@@ -11,10 +11,8 @@ use serde::Deserialize;
 use zooscope_protocol::{Colour, Environment};
 
 use super::limits::check_range;
-use super::{Error, invalid};
-use crate::secret::Secret;
-use crate::zookeeper::{ConnectOptions, Credentials, Scheme, TlsFiles};
-use crate::zookeeper::{ConnectString, Server};
+use super::{Error, invalid, read_secret};
+use crate::zookeeper::{ConnectOptions, ConnectString, Credentials, Scheme, Server, TlsFiles};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
@@ -149,12 +147,8 @@ impl Default for ClusterTable {
 impl ClusterTable {
     /// Parses the flag `[NAME=]CONNECT`.
     pub(super) fn from_flag(text: &str) -> Self {
-        match text.split_once('=') {
-            Some((name, connect)) => {
-                Self { name: name.to_owned(), zookeeper: connect.to_owned(), ..Self::default() }
-            }
-            None => Self { zookeeper: text.to_owned(), ..Self::default() },
-        }
+        let (name, connect) = text.split_once('=').unwrap_or(("default", text));
+        Self { name: name.to_owned(), zookeeper: connect.to_owned(), ..Self::default() }
     }
 }
 
@@ -259,8 +253,7 @@ fn parse_credentials(key: &str, table: CredentialsTable) -> Result<Credentials, 
         let why = "must have 1 to 128 printable ASCII characters without ':'";
         return invalid(format!("{key}.user"), why);
     }
-    let password = Secret::from_file(&table.password_file)
-        .map_err(|why| Error::value(format!("{key}.password_file"), why))?;
+    let password = read_secret(&format!("{key}.password_file"), &table.password_file)?;
     Ok(Credentials { scheme: table.scheme, user: table.user, password })
 }
 
@@ -268,18 +261,16 @@ fn parse_credentials(key: &str, table: CredentialsTable) -> Result<Credentials, 
 fn apply_actor(key: &str, table: ActorTable, access: &mut ConnectOptions) -> Result<(), Error> {
     let key = format!("{key}.actor");
     let certificate = parse_certificate(&key, table.certificate, table.key)?;
-    let credentials = match (table.scheme, table.user, table.password_file) {
+    match (table.scheme, table.user, table.password_file) {
         (Some(scheme), Some(user), Some(password_file)) => {
-            Some(parse_credentials(&key, CredentialsTable { scheme, user, password_file })?)
+            let table = CredentialsTable { scheme, user, password_file };
+            access.credentials = Some(parse_credentials(&key, table)?);
         }
-        (None, None, None) => None,
+        (None, None, None) if certificate.is_some() => {}
+        (None, None, None) => {
+            return invalid(key, "has no effect; write a user or a certificate, or remove it");
+        }
         _ => return invalid(key, "`scheme`, `user` and `password_file` must be set together"),
-    };
-    if credentials.is_none() && certificate.is_none() {
-        return invalid(key, "has no effect; write a user or a certificate, or remove it");
-    }
-    if credentials.is_some() {
-        access.credentials = credentials;
     }
     if certificate.is_some() {
         let Some(tls) = &mut access.tls else {
@@ -309,14 +300,10 @@ fn check_encryption(key: &str, access: &ConnectOptions) -> Result<(), Error> {
         host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
     };
     let mut unencrypted = access.connect.servers().filter(|server| !server.tls && !is_loopback(&server.host));
-    match unencrypted.next().filter(|_| access.credentials.is_some()) {
-        None => Ok(()),
-        Some(server) => {
-            let why = format!(
-                "the password would be sent to `{server}` without encryption; write tcp+tls:// before the server and set `ca` in \
-                 [cluster.tls]"
-            );
-            invalid(format!("{key}.auth"), why)
-        }
-    }
+    let Some(server) = unencrypted.next().filter(|_| access.credentials.is_some()) else { return Ok(()) };
+    let why = format!(
+        "the password would be sent to `{server}` without encryption; write tcp+tls:// before the server and set `ca` in \
+         [cluster.tls]"
+    );
+    invalid(format!("{key}.auth"), why)
 }

@@ -92,13 +92,10 @@ impl Listen {
         if let Some(host) = file.allowed_hosts.iter().find(is_invalid) {
             return invalid("allowed_hosts", format!("`{host}` is not a host name"));
         }
+        let ops_address = file.ops_listen.as_deref().map(|text| parse_address("ops_listen", text));
         Ok(Self {
             address,
-            ops_address: file
-                .ops_listen
-                .as_deref()
-                .map(|text| parse_address("ops_listen", text))
-                .transpose()?,
+            ops_address: ops_address.transpose()?,
             base_path: parse_base_path(&file.base_path)?,
             drain: Duration::from_secs(drain),
             allowed_hosts: file.allowed_hosts.clone(),
