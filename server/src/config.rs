@@ -12,7 +12,7 @@ pub(crate) mod policy;
 pub(crate) mod recipe;
 mod sources;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,6 +126,10 @@ impl Error {
 
 fn invalid<T>(key: impl Into<String>, why: impl Into<String>) -> Result<T, Error> {
     Err(Error::value(key, why))
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 fn read_secret(key: &str, path: &Path) -> Result<Secret, Error> {

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::{AuthMode, Role};
 
-use super::{Error, invalid, parse_duration, read_secret};
+use super::{Error, invalid, is_loopback, parse_duration, read_secret};
 use crate::auth::password::Phc;
 use crate::auth::settings::{Auth, Oidc, Proxy, Roles, Token, User};
 use crate::clock;
@@ -264,9 +264,8 @@ pub(super) fn parse_networks(key: &str, texts: &[String]) -> Result<Vec<IpNet>, 
 fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
     for (key, url) in [("auth.oidc.issuer", &table.issuer), ("auth.oidc.redirect_url", &table.redirect_url)] {
         let uri = url.parse::<axum::http::Uri>().unwrap_or_default();
-        let host = uri.host().unwrap_or_default();
-        let is_loopback = host == "localhost" || host == "[::1]" || host.starts_with("127.");
-        if !(uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_loopback) {
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        if !(uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_loopback(host)) {
             return invalid(key, format!("`{url}` is not an https:// address"));
         }
     }
@@ -304,6 +303,10 @@ pub(crate) mod tests {
             ("mode = 'open'", "auth.mode"),
             ("mode = 'static'", "auth.user"),
             ("mode = 'oidc'", "auth.oidc"),
+            (
+                "mode = 'oidc'\n[oidc]\nissuer = 'http://127.example.com'\nclient_id = 'c'\nredirect_url = ''",
+                "auth.oidc.issuer",
+            ),
             ("mode = 'proxy'", "auth.proxy"),
             ("[[user]]\nname = 'a'\npassword = 'secret'\nrole = 'admin'", "hash-password"),
             ("mode = 'static'\nloopback_role = 'admin'", "auth.user"),

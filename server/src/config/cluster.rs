@@ -1,7 +1,6 @@
 //! Reads `[[cluster]]`: the ZooKeeper ensembles to mirror.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,7 +10,7 @@ use serde::Deserialize;
 use zooscope_protocol::{Colour, Environment};
 
 use super::limits::check_range;
-use super::{Error, invalid, read_secret};
+use super::{Error, invalid, is_loopback, read_secret};
 use crate::zookeeper::{ConnectOptions, ConnectString, Credentials, Scheme, Server, TlsFiles};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -296,9 +295,6 @@ fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Er
 
 /// Passwords need encrypted connections, except to this machine.
 fn check_encryption(key: &str, access: &ConnectOptions) -> Result<(), Error> {
-    let is_loopback = |host: &str| {
-        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
-    };
     let mut unencrypted = access.connect.servers().filter(|server| !server.tls && !is_loopback(&server.host));
     let Some(server) = unencrypted.next().filter(|_| access.credentials.is_some()) else { return Ok(()) };
     let why = format!(
