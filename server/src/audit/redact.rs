@@ -45,7 +45,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         warnings,
         effects,
         identities,
-        excluded: _,
+        excluded,
         digest: _,
         subject: _,
         confirm: _,
@@ -71,6 +71,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         }
     }
     guards.iter_mut().chain(warnings).chain(effects).for_each(|message| mask(&mut message.sentence));
+    excluded.iter_mut().for_each(|znode| mask(&mut znode.detail));
     for ExpectedZnode { identity, path: _, czxid: _, version: _, session: _, created: _ } in identities {
         if let Some(name) = identity {
             name.truncate(name.floor_char_boundary(config.data_bytes));
@@ -128,6 +129,7 @@ mod tests {
             let plan = json!(redact_plan(from_value(plan).unwrap(), &Audit { data_bytes: 4, ..config() }));
             assert_eq!(plan["action"]["data"], expected);
             assert_eq!(plan["steps"][0]["data"], expected);
+            assert_eq!(plan["excluded"][0]["detail"] == MASKED, expected.is_empty());
         }
     }
 }
