@@ -15,7 +15,7 @@ use crate::zookeeper::{Error, Session};
 
 #[derive(Debug)]
 pub(super) struct AclChange {
-    znode: ExpectedZnode,
+    pub(super) znode: ExpectedZnode,
     /// The version before the change.
     version: i32,
     /// Without password hashes if it comes from the audit log.

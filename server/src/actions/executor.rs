@@ -150,13 +150,8 @@ impl Execution {
         }
         record_verdict(app, cluster, &self.entry, &verdict).await;
         reach("concluded").await;
-        let replaced_acls = self.plan.steps.iter().filter_map(|step| match step {
-            Step::SetAcl { path, .. } => Some(path.clone()),
-            _ => None,
-        });
-        let replaced_acls: Vec<_> = replaced_acls.collect();
-        if !replaced_acls.is_empty() {
-            context.mirror().read_again(replaced_acls).await;
+        if let Some(changes) = AclChange::all_of(&self.plan) {
+            context.mirror().read_again(changes.into_iter().map(|change| change.znode.path).collect()).await;
         }
         Ok(verdict)
     }

@@ -16,7 +16,7 @@ use crate::actions::acl::AclChange;
 use crate::actions::commit_marker::operation_id;
 use crate::actions::executor::{Execution, open_session};
 use crate::actions::failpoint::reach;
-use crate::actions::transaction::{Failure, pipelined, verify_identity};
+use crate::actions::transaction::{Committed, Failure, pipelined, verify_identity};
 use crate::app::ClusterContext;
 use crate::audit::job_detail;
 use crate::auth::{Permit, permission};
@@ -69,13 +69,12 @@ impl BulkRun {
             let count = batching.next_batch(queue.iter().copied()).min(state.batch_limit);
             let batch: Vec<&BulkItem> = queue.drain(..count).collect();
             let actions = batch.iter().map(|item| item.action.clone()).collect();
-            match self.run_batch(revision, actions, &mut state).await {
-                Ok(postponed) => {
-                    let postponed = batch.into_iter().rev().filter(|item| postponed.contains(&item.action));
-                    postponed.for_each(|item| queue.push_front(item));
-                }
-                Err(reason) => break (BulkState::Broken, Some(reason)),
+            let mut postponed = Vec::new();
+            if let Err(reason) = self.run_batch(revision, actions, &mut postponed, &mut state).await {
+                break (BulkState::Broken, Some(reason));
             }
+            let postponed = batch.into_iter().rev().filter(|item| postponed.contains(&item.action));
+            postponed.for_each(|item| queue.push_front(item));
         };
         self.job.end(end, reason);
     }
@@ -90,21 +89,21 @@ impl BulkRun {
         self.context.app.stop.run_until_cancelled(waiting).await.filter(|revision| is_live(revision))
     }
 
-    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns the actions to try later. Fails
-    /// if the job must stop.
+    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Adds the actions to try later
+    /// to `postponed`. Fails if the job must stop.
     async fn run_batch(
         &self,
         mut revision: Arc<Revision>,
         mut batch: Vec<Action>,
+        postponed: &mut Vec<Action>,
         state: &mut RunState,
-    ) -> Result<Vec<Action>, String> {
-        let mut postponed = Vec::new();
+    ) -> Result<(), String> {
         loop {
             for (path, refusal) in self.remove_changed(&revision, &mut batch).await {
                 self.record_failure(state, [&path], None, &refusal)?;
             }
             if batch.is_empty() {
-                return Ok(postponed);
+                return Ok(());
             }
             let plan = match batch.as_slice() {
                 [restore @ Action::Restore(_)] => self.context.make_plan(&revision, restore).await,
@@ -112,10 +111,7 @@ impl BulkRun {
             };
             let plan = match plan {
                 Ok(plan) => plan,
-                Err(refusal) => {
-                    self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
-                    return Ok(postponed);
-                }
+                Err(refusal) => return self.record_failure(state, self.paths_of(&batch), None, &refusal),
             };
             // Actions may have been frozen since the job started, or the role of the person may have changed.
             let checked = self.context.check_role().and_then(|()| self.context.check_plan(&plan));
@@ -127,54 +123,26 @@ impl BulkRun {
             reach("batch").await;
             let mut execution = match self.execution(plan, state.attempts).await {
                 Ok(execution) => execution,
-                Err(refusal) => {
-                    self.record_failure(state, self.paths_of(&batch), None, &refusal)?;
-                    return Ok(postponed);
-                }
+                Err(refusal) => return self.record_failure(state, self.paths_of(&batch), None, &refusal),
             };
             let verdict = execution.execute(&self.context).await;
             let audit_id = &execution.entry.audit_id;
-            let result = |path: &ZnodePath, outcome| BulkResult {
-                path: path.clone(),
-                outcome,
-                code: None,
-                detail: None,
-                created: None,
-                audit_id: Some(audit_id.clone()),
-            };
             match verdict {
                 Ok(Ok(committed)) => {
                     state.consecutive_failures = 0;
                     state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
-                    let is_restoration = self.job.batching == Batching::Single;
-                    for path in self.paths_of(&batch) {
-                        let skipped = committed.skipped.iter().find(|(skipped, _)| skipped == path);
-                        // A restoration has one result for all of its znodes.
-                        if let Some((_, refusal)) = skipped.filter(|_| !is_restoration) {
-                            self.add_refused(path, Some(audit_id), refusal);
-                            continue;
-                        }
-                        let created = committed.created.iter().find(|(old, _)| old == path);
-                        let warning =
-                            if is_restoration { committed.restriction() } else { committed.warning.clone() };
-                        self.job.add_result(BulkResult {
-                            detail: warning,
-                            created: created.map(|(_, new)| new.clone()),
-                            ..result(path, BulkOutcome::Done)
-                        });
-                    }
+                    self.paths_of(&batch).for_each(|path| self.add_committed(path, audit_id, &committed));
                     // The next transaction depends on restored znodes, and a restoration on the deletion before it.
                     if matches!(self.job.plan.action, BulkAction::Delete {} | BulkAction::Restore {}) {
                         let is_visible = |revision: &Revision| execution.is_visible(revision, &committed);
                         let waiting = self.context.mirror().wait_for(RESULT_TIMEOUT, is_visible);
                         self.context.app.stop.run_until_cancelled(waiting).await;
                     }
-                    return Ok(postponed);
+                    return Ok(());
                 }
                 Ok(Err(Failure::Refused { refusal, path })) => {
                     let Some(index) = path.and_then(|path| affected_index(&batch, &path)) else {
-                        self.record_failure(state, self.paths_of(&batch), Some(audit_id), &refusal)?;
-                        return Ok(postponed);
+                        return self.record_failure(state, self.paths_of(&batch), Some(audit_id), &refusal);
                     };
                     if let Some(target) = batch.remove(index).target() {
                         self.record_failure(state, [&target.path], Some(audit_id), &refusal)?;
@@ -190,7 +158,7 @@ impl BulkRun {
                 Ok(Err(Failure::Unknown { .. } | Failure::Undecidable)) => {
                     for path in self.paths_of(&batch) {
                         let detail = Some("the connection was lost; see the audit log".to_owned());
-                        self.job.add_result(BulkResult { detail, ..result(path, BulkOutcome::Unknown) });
+                        self.job.add_result(result(path, BulkOutcome::Unknown, detail, Some(audit_id)));
                     }
                     return Err("the outcome of a batch is unknown; see the audit log".to_owned());
                 }
@@ -303,16 +271,27 @@ impl BulkRun {
         Err(format!("{MAX_CONSECUTIVE_FAILURES} items failed in a row; the last error: {}", refusal.detail))
     }
 
-    fn add_refused(&self, path: &ZnodePath, audit_id: Option<&str>, refusal: &Refusal) {
-        self.job.add_result(BulkResult {
-            path: path.clone(),
-            outcome: refused_outcome(refusal.code),
-            code: Some(refusal.code),
-            detail: Some(refusal.detail.clone()),
-            created: None,
-            audit_id: audit_id.map(str::to_owned),
-        });
+    fn add_committed(&self, path: &ZnodePath, audit_id: &str, committed: &Committed) {
+        let detail = match committed.skipped.iter().find(|(skipped, _)| skipped == path) {
+            // A restoration has one result for all of its znodes.
+            _ if self.job.batching == Batching::Single => committed.restriction(),
+            Some((_, refusal)) => return self.add_refused(path, Some(audit_id), refusal),
+            None => committed.warning.clone(),
+        };
+        let created = committed.created.iter().find(|(old, _)| old == path).map(|(_, new)| new.clone());
+        let result = result(path, BulkOutcome::Done, detail, Some(audit_id));
+        self.job.add_result(BulkResult { created, ..result });
     }
+
+    fn add_refused(&self, path: &ZnodePath, audit_id: Option<&str>, refusal: &Refusal) {
+        let result = result(path, refused_outcome(refusal.code), Some(refusal.detail.clone()), audit_id);
+        self.job.add_result(BulkResult { code: Some(refusal.code), ..result });
+    }
+}
+
+fn result(path: &ZnodePath, outcome: BulkOutcome, detail: Option<String>, id: Option<&str>) -> BulkResult {
+    let audit_id = id.map(str::to_owned);
+    BulkResult { path: path.clone(), outcome, code: None, detail, created: None, audit_id }
 }
 
 /// The planned znodes that have changed, with the refusals that this causes.
