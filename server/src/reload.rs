@@ -38,19 +38,16 @@ async fn reload(app: &App) -> Result<(usize, Vec<&'static str>), String> {
     let detail = format!("take users, tokens, roles and rules from the configuration {}", config.hash);
     let entry = app.audit.record_event_intent(author, "configuration", detail).await;
     let entry = entry.map_err(|refusal| refusal.detail)?;
-    let ended_sessions = match app.authenticator.reload(&config.auth) {
-        Ok(ended) => ended,
-        Err(setting) => {
-            let why = format!("{setting} requires a restart; nothing was changed");
-            app.audit.record_event_outcome(entry, Some(why.clone())).await;
-            return Err(why);
-        }
-    };
-    app.authorizer.replace_policy(config.policy);
-    // They were authorized by the old rules.
-    app.actions.invalidate();
-    app.audit.record_event_outcome(entry, None).await;
-    Ok((ended_sessions, needs_restart))
+    let ended_sessions = app
+        .authenticator
+        .reload(&config.auth)
+        .map_err(|setting| format!("{setting} requires a restart; nothing was changed"));
+    if ended_sessions.is_ok() {
+        app.authorizer.replace_policy(config.policy);
+        app.actions.invalidate();
+    }
+    app.audit.record_event_outcome(entry, ended_sessions.clone().err()).await;
+    Ok((ended_sessions?, needs_restart))
 }
 
 fn settings_needing_restart(old: &Config, new: &Config) -> Vec<&'static str> {

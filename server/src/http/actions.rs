@@ -39,17 +39,14 @@ pub(super) async fn execute(
     Body(request): Body<ExecuteRequest>,
 ) -> Result<Response, Problem> {
     let tasks = context.app.tasks.clone();
-    match tasks.spawn(async move { context.execute(&digest, &request).await }).await {
-        Ok(Ok(result)) => Ok(Json(result).into_response()),
-        Ok(Err(ExecuteError::AwaitsApproval(approval))) => {
+    let result = tasks.spawn(async move { context.execute(&digest, &request).await }).await;
+    match result.map_err(|error| Problem::log("an execution failed unexpectedly", &error))? {
+        Ok(result) => Ok(Json(result).into_response()),
+        Err(ExecuteError::AwaitsApproval(approval)) => {
             Ok((StatusCode::ACCEPTED, Json(ApprovalRequired { approval: *approval })).into_response())
         }
-        Ok(Err(ExecuteError::Refused(refusal))) => Err(refusal.into()),
-        Ok(Err(ExecuteError::PlanChanged(plan))) => Err(Problem::plan_changed(*plan)),
-        Err(error) => {
-            tracing::error!(%error, "an execution failed unexpectedly");
-            Err(Problem::internal())
-        }
+        Err(ExecuteError::Refused(refusal)) => Err(refusal.into()),
+        Err(ExecuteError::PlanChanged(plan)) => Err(Problem::plan_changed(*plan)),
     }
 }
 
@@ -92,11 +89,7 @@ pub(super) async fn freeze(
     let event =
         app.audit.record_event_intent(&principal, "freeze", format!("{verb} all actions: {reason}")).await;
     // A full disk must not prevent a freeze, only its end.
-    let event = match event {
-        Ok(event) => Some(event),
-        Err(_) if on => None,
-        Err(refusal) => return Err(refusal.into()),
-    };
+    let event = if on { event.ok() } else { Some(event?) };
     let (own, by) = (app.clone(), on.then(|| principal.name.clone()));
     let saved = tokio::task::spawn_blocking(move || own.authorizer.freeze.set(by, &reason)).await;
     let error = match saved {

@@ -54,7 +54,7 @@ pub(super) async fn page(
     Query(query): Query<AuditQuery>,
 ) -> Result<Json<AuditPage>, Problem> {
     if query.format.is_some() {
-        return Err(bad_request("`format` is only valid for /api/v1/audit/export"));
+        return Err(Problem::bad_request("`format` is only valid for /api/v1/audit/export"));
     }
     let limit = parse_limit(query.limit, 100)?;
     let filter = parse_filter(own_subject(&app, &principal), query)?;
@@ -108,7 +108,7 @@ fn own_subject(app: &App, principal: &Principal) -> Option<String> {
 fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Problem> {
     let text = |key: &str, value: Option<String>| match value {
         Some(text) if text.chars().count() > MAX_FILTER_CHARS => {
-            Err(bad_request(&format!("`{key}` has at most {MAX_FILTER_CHARS} characters")))
+            Err(Problem::bad_request(format!("`{key}` has at most {MAX_FILTER_CHARS} characters")))
         }
         value => Ok(value.filter(|text| !text.is_empty())),
     };
@@ -117,12 +117,14 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
     let is_kind =
         |text: &String| !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || c == '_');
     if kinds.len() > MAX_KINDS || !kinds.iter().all(is_kind) {
-        return Err(bad_request("`kind` must be one or more kinds of entries, for example release,requeue"));
+        return Err(Problem::bad_request(
+            "`kind` must be one or more kinds of entries, for example release,requeue",
+        ));
     }
     let outcome = text("outcome", query.outcome)?;
     let known = ["done", "refused", "unknown", "denied", Filter::OPEN_OUTCOME];
     if outcome.as_ref().is_some_and(|outcome| !known.contains(&outcome.as_str())) {
-        return Err(bad_request("`outcome` must be done, refused, unknown, denied or open"));
+        return Err(Problem::bad_request("`outcome` must be done, refused, unknown, denied or open"));
     }
     Ok(Filter {
         after: query.after,
@@ -137,10 +139,6 @@ fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Pr
         text: text("q", query.q)?,
         newest: query.each == Some(Granularity::Action),
     })
-}
-
-fn bad_request(detail: &str) -> Problem {
-    Problem::new(RefusalCode::BadRequest, detail)
 }
 
 fn read_error(error: &AuditError) -> Problem {

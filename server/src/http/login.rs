@@ -129,7 +129,7 @@ pub(super) async fn step_up(
             AuthMode::Oidc => "sign in again at the provider: GET /oidc/start?again=true",
             _ => "users have no passwords here",
         };
-        return Err(Problem::new(RefusalCode::BadRequest, detail));
+        return Err(Problem::bad_request(detail));
     }
     match app.authenticator.sign_in(&principal.name, Zeroizing::new(password), principal.address).await {
         Ok(authenticated) => {
@@ -169,7 +169,7 @@ pub(super) async fn oidc_start(
     let back = back.unwrap_or_else(|| own_path(&app, "/"));
     if !is_local_path(&back) {
         let detail = "`back` must be a page of this console, for example /c/prod/locks";
-        return Err(Problem::new(RefusalCode::BadRequest, detail));
+        return Err(Problem::bad_request(detail));
     }
     Ok(match provider.start_login(back, step_up_subject, address).await {
         Ok(start) => {
@@ -215,7 +215,7 @@ pub(super) async fn oidc_backchannel(
 ) -> Result<Response, Problem> {
     let provider = oidc_provider(&app)?;
     let Ok(Form(LogoutForm { logout_token })) = form else {
-        return Err(Problem::new(RefusalCode::BadRequest, "send a form with `logout_token`"));
+        return Err(Problem::bad_request("send a form with `logout_token`"));
     };
     let subject = provider.verify_logout_token(&logout_token).await.map_err(|error| {
         tracing::warn!(%address, error = %error_chain(&error), "logout token rejected");
@@ -225,7 +225,7 @@ pub(super) async fn oidc_backchannel(
                 RefusalCode::Unreachable,
                 "cannot fetch the provider's keys; see the server's log",
             ),
-            _ => Problem::new(RefusalCode::BadRequest, "the logout token is not valid"),
+            _ => Problem::bad_request("the logout token is not valid"),
         }
     })?;
     let ended = app.authenticator.sessions.end_where(|principal| principal.subject == subject);

@@ -8,9 +8,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::AuditEntry;
 
-use super::{AuditQuery, bad_request, own_subject, parse_filter, read_error, redact};
+use super::{AuditQuery, own_subject, parse_filter, read_error, redact};
 use crate::app::App;
-use crate::audit::{AuditError, AuditLog, Filter};
+use crate::audit::{AuditError, Filter};
 use crate::auth::Principal;
 use crate::clock;
 use crate::http::Problem;
@@ -77,14 +77,14 @@ pub(in crate::http) async fn export(
     Query(query): Query<AuditQuery>,
 ) -> Result<Response, Problem> {
     if query.after.is_some() || query.limit.is_some() {
-        return Err(bad_request("an export contains all matching entries; leave out `after` and `limit`"));
+        return Err(Problem::bad_request(
+            "an export contains all matching entries; leave out `after` and `limit`",
+        ));
     }
-    let format = query.format.ok_or_else(|| bad_request("`format` must be csv, json or ndjson"))?;
-    let audit = app.audit.clone();
+    let format = query.format.ok_or_else(|| Problem::bad_request("`format` must be csv, json or ndjson"))?;
     let filter = parse_filter(own_subject(&app, &principal), query)?;
-    let chunks = chunks(audit, filter, format, move |entry| redact(&app, &principal, entry));
     // Read the first chunk before the response starts, to report an unreadable log as an error.
-    let mut chunks = Box::pin(chunks);
+    let mut chunks = Box::pin(chunks(app, principal, filter, format));
     let first = chunks.try_next().await.map_err(|error| read_error(&error))?;
     let rest = chunks.inspect_err(|error| {
         tracing::error!(error = %error_chain(error), "an export of the audit log was interrupted");
@@ -98,18 +98,17 @@ pub(in crate::http) async fn export(
 
 /// The file in chunks. Each is read from the log after the one before was sent.
 fn chunks(
-    audit: AuditLog,
+    app: App,
+    principal: Principal,
     filter: Filter,
     format: Format,
-    redact: impl Fn(&mut AuditEntry) + Clone + Send,
 ) -> impl Stream<Item = Result<Vec<u8>, AuditError>> + Send {
-    let start = Some((filter, true));
-    stream::try_unfold(start, move |state| {
-        let (audit, redact) = (audit.clone(), redact.clone());
+    stream::try_unfold(Some((filter, true)), move |state| {
+        let (app, principal) = (app.clone(), principal.clone());
         async move {
             let Some((filter, first)) = state else { return Ok(None) };
-            let mut page = audit.page(filter.clone(), ENTRIES_PER_CHUNK).await?;
-            page.items.iter_mut().for_each(redact);
+            let mut page = app.audit.page(filter.clone(), ENTRIES_PER_CHUNK).await?;
+            page.items.iter_mut().for_each(|entry| redact(&app, &principal, entry));
             let mut bytes = if first { format.header() } else { Vec::new() };
             bytes.extend(format.format_entries(&page.items, first));
             if page.next.is_none() && format == Format::Json {
@@ -122,8 +121,9 @@ fn chunks(
 }
 
 fn cells(entry: &AuditEntry) -> [String; 21] {
-    let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let shown = |value: Option<String>| value.unwrap_or_default();
+    fn text(value: Option<impl ToString>) -> String {
+        value.map(|value| value.to_string()).unwrap_or_default()
+    }
     [
         entry.seq.to_string(),
         entry.at.to_string(),
@@ -132,19 +132,19 @@ fn cells(entry: &AuditEntry) -> [String; 21] {
         entry.cluster.clone(),
         entry.who.clone(),
         entry.subject.clone(),
-        shown(entry.role.map(|role| role.to_string())),
-        shown(entry.address.map(|address| address.to_string())),
+        text(entry.role),
+        text(entry.address),
         entry.kind.clone(),
-        text(&entry.path),
-        text(&entry.reason),
-        text(&entry.ticket),
-        shown(entry.identity.map(|identity| identity.czxid.to_string())),
-        shown(entry.identity.map(|identity| identity.version.to_string())),
-        shown(entry.identity.and_then(|identity| identity.session).map(|session| session.to_string())),
-        text(&entry.outcome),
-        text(&entry.detail),
-        text(&entry.created),
-        shown(entry.plan.as_ref().map(ToString::to_string)),
+        text(entry.path.as_ref()),
+        text(entry.reason.as_ref()),
+        text(entry.ticket.as_ref()),
+        text(entry.identity.map(|identity| identity.czxid)),
+        text(entry.identity.map(|identity| identity.version)),
+        text(entry.identity.and_then(|identity| identity.session)),
+        text(entry.outcome.as_ref()),
+        text(entry.detail.as_ref()),
+        text(entry.created.as_ref()),
+        text(entry.plan.as_ref()),
         entry.hash.clone(),
     ]
 }
