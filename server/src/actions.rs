@@ -189,7 +189,7 @@ impl ClusterContext {
         Ok(PlanBody { plan, requirements: requirements.into() })
     }
 
-    /// The action of a reviewed plan. The lease prevents that it is executed twice at a time.
+    /// The action of a reviewed plan. The lease prevents concurrent executions.
     fn reviewed_action(&self, digest: &str) -> Result<(Action, Option<Lease<'_, PlanKey, Action>>), Refusal> {
         let (actions, principal) = (&self.app.actions, &self.principal);
         let key = (digest.to_owned(), self.name().to_owned(), principal.subject.clone());
@@ -212,20 +212,20 @@ impl ClusterContext {
         request: &ExecuteRequest,
     ) -> Result<(Permit, Option<String>), ExecuteError> {
         let (app, principal, cluster) = (&self.app, &self.principal, self.name());
-        app.authorizer.check_plan(principal, plan, cluster)?;
+        app.authorizer.check_safeguards(principal, plan, cluster)?;
         let (reason, ticket) = (request.reason.trim(), request.ticket.as_deref().map(str::trim));
         let approval = ApprovalRequest { cluster, plan, reason, ticket };
-        let grant = app.actions.approvals.take_grant(principal, approval)?;
+        let lease = app.actions.approvals.lease_approval(principal, approval)?;
         let justification = Justification {
             reason,
             ticket,
             confirmed: plan.confirm.accepts(&request.confirm),
-            approved: grant.is_some(),
+            approved: lease.is_some(),
         };
         let (permissions, paths) = (Permission::for_action(&plan.action), permission::affected_paths(plan));
         let permit = app.authorizer.authorize(principal, &permissions, &paths, cluster, &justification);
         match self.record_if_denied(&plan.action, permit).await {
-            Ok(permit) => Ok((permit, grant.and_then(|grant| grant.consume().decided_by))),
+            Ok(permit) => Ok((permit, lease.and_then(|lease| lease.consume().decided_by))),
             Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
                 let (body, is_new) = app.actions.approvals.request(principal, approval)?;
                 if is_new {
@@ -263,7 +263,7 @@ impl ClusterContext {
         authorizer.check(&self.principal, &permissions, &paths, self.name())?;
         let visibility = authorizer.visibility(&self.principal, self.name());
         match action {
-            // Replacing data by the same data is refused, so they could guess it.
+            // Replacing data by the same data is refused, so the caller could guess it.
             Action::SetData(SetData { target, .. }) if !visibility.can_see_data(&target.path) => {
                 let detail = "you cannot see the data of this znode, so you cannot replace it";
                 Err(Refusal::new(RefusalCode::Forbidden, detail))
@@ -277,7 +277,7 @@ impl ClusterContext {
         let (permissions, paths) = (Permission::for_action(&plan.action), permission::affected_paths(plan));
         let authorizer = &self.app.authorizer;
         let requirements = authorizer.check(&self.principal, &permissions, &paths, self.name())?;
-        authorizer.check_plan(&self.principal, plan, self.name())?;
+        authorizer.check_safeguards(&self.principal, plan, self.name())?;
         Ok(requirements)
     }
 

@@ -108,7 +108,7 @@ impl AuditLog {
         self.append(entry).await
     }
 
-    /// Saves znodes that an action is about to delete. If this fails, they must not be deleted.
+    /// Saves znodes that an action is about to change or delete. If this fails, the action must stop.
     pub async fn save_snapshots(
         &self,
         audit_id: &str,
@@ -323,7 +323,7 @@ impl AuditLog {
         self.query(sql, [job_detail(job)]).await
     }
 
-    /// The znodes that an action deleted, with all of their data.
+    /// The znodes that an action saved, with all of their data.
     pub async fn snapshots(&self, audit_id: &str) -> Result<Vec<ZnodeSnapshot>, AuditError> {
         let audit_id = audit_id.to_owned();
         self.store.read(move |connection| store::load_snapshots(connection, &audit_id)).await

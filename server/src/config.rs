@@ -286,9 +286,9 @@ mod tests {
     #[test]
     fn flags_override_file() {
         let toml = "listen = '127.0.0.1:1'\n[[cluster]]\nname = 'a'\nzookeeper = 'h:1'";
-        let mut given = flags(&["b=h:2/x", "h:3"]);
-        given.listen = Some("[::1]:2".into());
-        let config = merge(&given, toml).unwrap();
+        let mut overrides = flags(&["b=h:2/x", "h:3"]);
+        overrides.listen = Some("[::1]:2".into());
+        let config = merge(&overrides, toml).unwrap();
         let names: Vec<_> = config.clusters.iter().map(|cluster| cluster.name.as_str()).collect();
         assert_eq!(names, ["b", "default"]);
         assert_eq!(config.listen.address.to_string(), "[::1]:2");
@@ -389,13 +389,13 @@ mod tests {
             )
         };
         for table in ["auth", "actor"] {
-            for here in ["localhost:1", "127.0.0.1:1,[::1]:2", "127.9.9.9:1/app"] {
-                merge(&Flags::default(), &toml(here, table)).expect(here);
+            for local in ["localhost:1", "127.0.0.1:1,[::1]:2", "127.9.9.9:1/app"] {
+                merge(&Flags::default(), &toml(local, table)).expect(local);
             }
             // `localhost.example.com` and `tcp://h` are remote servers.
-            for there in ["h:1", "127.0.0.1:1,h:1", "localhost.example.com:1", "10.0.0.1:1", "tcp://h:1"] {
-                let error = merge(&Flags::default(), &toml(there, table)).expect_err(there);
-                assert!(error.contains("cluster.auth") && error.contains("tcp+tls"), "{there}: {error}");
+            for remote in ["h:1", "127.0.0.1:1,h:1", "localhost.example.com:1", "10.0.0.1:1", "tcp://h:1"] {
+                let error = merge(&Flags::default(), &toml(remote, table)).expect_err(remote);
+                assert!(error.contains("cluster.auth") && error.contains("tcp+tls"), "{remote}: {error}");
                 assert!(!error.contains("canary"), "{error}");
             }
         }

@@ -108,7 +108,6 @@ impl<K: Clone + Eq + Hash, V> Values<K, V> {
 }
 
 impl<K: Eq + Hash, V: Clone> Lease<'_, K, V> {
-    /// Uses the value up.
     pub fn consume(self) -> V {
         let mut values = self.store.values.lock();
         if values.entries.get(&self.key).is_some_and(|entry| entry.id == self.id) {

@@ -27,7 +27,7 @@ pub async fn reload_on_sighup(app: App) {
     }
 }
 
-/// Returns the number of ended sessions, and the changed settings that require a restart. Errors: why nothing was changed.
+/// Returns the number of ended sessions, and the changed settings that require a restart. After an error, nothing has changed.
 async fn reload(app: &App) -> Result<(usize, Vec<&'static str>), String> {
     let flags = app.config.flags.clone();
     // It reads files and checks password hashes.

@@ -18,7 +18,7 @@ impl Secret {
         Self(Zeroizing::new(text))
     }
 
-    /// Reads a file that contains only the secret, and that other users cannot read. Errors: what to correct.
+    /// Reads a file that contains only the secret, and that other users cannot read.
     pub fn from_file(path: &Path) -> Result<Self, String> {
         let text = read_private_file(path)?;
         let text = Zeroizing::new(text);
@@ -45,7 +45,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// Reads a file that other users cannot read. Errors: what to correct.
+/// Reads a file that other users cannot read.
 pub fn read_private_file(path: &Path) -> Result<String, String> {
     use std::os::unix::fs::MetadataExt as _;
     let shown = path.display();

@@ -8,7 +8,7 @@ use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::failpoint::reach;
-use super::transaction::{Committed, Failure, Verdict, pipelined};
+use super::transaction::{Commit, Failure, Verdict, pipelined};
 use crate::audit::{AuditLog, ZnodeSnapshot};
 use crate::telemetry::error_chain;
 use crate::zookeeper::{Error, Session};
@@ -61,7 +61,7 @@ pub(super) async fn replace_acls(
     reach("committed").await;
     match skipped.first() {
         Some((_, refusal)) if skipped.len() == changes.len() => Err(refusal.clone().into()),
-        _ => Ok(Committed { skipped, ..Committed::default() }),
+        _ => Ok(Commit { skipped, ..Commit::default() }),
     }
 }
 
@@ -86,7 +86,7 @@ pub(super) async fn resolve_acls(session: &Session, changes: &[AclChange]) -> Re
         skipped.push((change.znode.path.clone(), refusal));
     }
     Ok(if skipped.len() < changes.len() {
-        Ok(Committed { skipped, ..Committed::default() })
+        Ok(Commit { skipped, ..Commit::default() })
     } else if is_certain {
         Err(Failure::not_committed())
     } else {

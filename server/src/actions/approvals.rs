@@ -107,7 +107,7 @@ impl Approvals {
     const MAX_REQUESTS_PER_PERSON: usize = 20;
 
     /// Returns the approval of a request if it was given. Fails if the request was rejected.
-    pub(super) fn take_grant(
+    pub(super) fn lease_approval(
         &self,
         principal: &Principal,
         request: ApprovalRequest<'_>,
@@ -263,7 +263,7 @@ mod tests {
         let (one, two) = (plan("1"), plan("2"));
         let (request, new) = approvals.request(&ann, request_for(&one)).unwrap();
         assert!(new && !approvals.request(&ann, request_for(&one)).unwrap().1);
-        assert!(approvals.take_grant(&ann, request_for(&one)).unwrap().is_none());
+        assert!(approvals.lease_approval(&ann, request_for(&one)).unwrap().is_none());
         let code = |principal: &Principal, digest: &str| {
             approvals.decide(principal, &request.id, digest, true, "").unwrap_err().code
         };
@@ -283,12 +283,12 @@ mod tests {
             (&ann, ApprovalRequest { ticket: Some("T"), ..request_for(&one) }),
             (&ann, ApprovalRequest { cluster: "d", ..request_for(&one) }),
         ] {
-            assert!(approvals.take_grant(principal, other).unwrap().is_none(), "{other:?}");
+            assert!(approvals.lease_approval(principal, other).unwrap().is_none(), "{other:?}");
         }
-        drop(approvals.take_grant(&ann, request_for(&one)).unwrap().expect("approved"));
-        let grant = approvals.take_grant(&ann, request_for(&one)).unwrap().expect("not used yet");
-        assert_eq!(grant.consume().decided_by.as_deref(), Some("local:bob"));
-        assert!(approvals.take_grant(&ann, request_for(&one)).unwrap().is_none(), "used already");
+        drop(approvals.lease_approval(&ann, request_for(&one)).unwrap().expect("approved"));
+        let lease = approvals.lease_approval(&ann, request_for(&one)).unwrap().expect("not used yet");
+        assert_eq!(lease.consume().decided_by.as_deref(), Some("local:bob"));
+        assert!(approvals.lease_approval(&ann, request_for(&one)).unwrap().is_none(), "used already");
     }
 
     #[test]
@@ -297,10 +297,10 @@ mod tests {
         let plan = plan("1");
         let (request, _) = approvals.request(&ann, request_for(&plan)).unwrap();
         approvals.decide(&bob, &request.id, "1", false, "not now").unwrap();
-        let refusal = approvals.take_grant(&ann, request_for(&plan)).unwrap_err();
+        let refusal = approvals.lease_approval(&ann, request_for(&plan)).unwrap_err();
         assert_eq!(refusal.code, RefusalCode::Rejected);
         assert!(refusal.detail.contains("local:bob") && refusal.detail.contains("not now"));
-        assert!(approvals.take_grant(&ann, request_for(&plan)).unwrap().is_none());
+        assert!(approvals.lease_approval(&ann, request_for(&plan)).unwrap().is_none());
     }
 
     #[test]
@@ -314,20 +314,20 @@ mod tests {
         let refusal = approvals.decide(&bob, &waiting.id, "2", true, "").unwrap_err();
         assert_eq!(refusal.code, RefusalCode::NoApproval);
         assert!(approvals.requested_action(&ann, "c", "1").is_none());
-        assert!(approvals.take_grant(&ann, request_for(&one)).unwrap().is_none());
+        assert!(approvals.lease_approval(&ann, request_for(&one)).unwrap().is_none());
         assert_eq!(approvals.list(), []);
     }
 
     #[test]
-    fn policy_change_invalidates_grants() {
+    fn policy_change_invalidates_approvals() {
         let (approvals, ann, bob) = fixture();
         let plan = plan("1");
         let (request, _) = approvals.request(&ann, request_for(&plan)).unwrap();
         approvals.decide(&bob, &request.id, "1", true, "").unwrap();
-        let grant = approvals.take_grant(&ann, request_for(&plan)).unwrap().expect("approved");
+        let lease = approvals.lease_approval(&ann, request_for(&plan)).unwrap().expect("approved");
         approvals.requests.clear();
-        drop(grant);
-        assert!(approvals.take_grant(&ann, request_for(&plan)).unwrap().is_none());
+        drop(lease);
+        assert!(approvals.lease_approval(&ann, request_for(&plan)).unwrap().is_none());
         assert!(approvals.requested_action(&ann, "c", "1").is_none());
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct BulkJobs(Mutex<BTreeMap<String, Arc<BulkJob>>>);
 struct BulkJob {
     cluster: String,
     /// The subject of the person who can start the job.
-    subject: String,
+    owner: String,
     plan: BulkPlan,
     batching: Batching,
     /// At least one.
@@ -239,7 +239,7 @@ impl BulkJob {
     /// Only the person who planned a job can start it, and only for some time.
     fn check_owner(&self, subject: &str) -> Result<(), Refusal> {
         let is_expired = self.planned_at.elapsed() >= PLAN_LIFETIME && !self.is_started();
-        if self.subject == subject && !is_expired { Ok(()) } else { Err(unknown_job()) }
+        if self.owner == subject && !is_expired { Ok(()) } else { Err(unknown_job()) }
     }
 
     /// Whether the same request has already started the job. Fails if another request has.
@@ -353,7 +353,7 @@ mod tests {
     fn job() -> BulkJob {
         BulkJob {
             cluster: "c".into(),
-            subject: "local:ann".into(),
+            owner: "local:ann".into(),
             plan: BulkPlan {
                 digest: "d".into(),
                 action: BulkAction::Delete {},

@@ -18,8 +18,7 @@ use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::failpoint::reach;
 use super::transaction::{
-    Committed, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl,
-    read_znodes,
+    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl, read_znodes,
 };
 use crate::app::{App, ClusterContext, MirroredCluster};
 use crate::audit::{AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action, new_action};
@@ -99,23 +98,23 @@ impl Execution {
 
     /// Executes the plan, and waits until the mirror shows the result.
     pub(super) async fn run(mut self, context: &ClusterContext) -> Result<ExecutionResult, Refusal> {
-        let (outcome, refusal, committed) = match self.execute(context).await? {
-            Ok(committed) => (Outcome::Done, None, committed),
-            Err(Failure::Refused { refusal, .. }) => (Outcome::Refused, Some(refusal), Committed::default()),
+        let (outcome, refusal, commit) = match self.execute(context).await? {
+            Ok(commit) => (Outcome::Done, None, commit),
+            Err(Failure::Refused { refusal, .. }) => (Outcome::Refused, Some(refusal), Commit::default()),
             Err(Failure::Unknown { .. } | Failure::Undecidable) => {
-                (Outcome::Unknown, None, Committed::default())
+                (Outcome::Unknown, None, Commit::default())
             }
         };
-        let is_visible =
-            |revision: &Revision| outcome != Outcome::Done || self.is_visible(revision, &committed);
-        let revision = context.mirror().wait_for(MIRROR_TIMEOUT, is_visible).await.id;
-        let created = committed.created.into_iter().next().map(|(_, new)| new);
+        let is_mirrored =
+            |revision: &Revision| outcome != Outcome::Done || self.is_mirrored(revision, &commit);
+        let revision = context.mirror().wait_for(MIRROR_TIMEOUT, is_mirrored).await.id;
+        let created = commit.created.into_iter().next().map(|(_, new)| new);
         let audit_id = self.entry.audit_id;
-        Ok(ExecutionResult { outcome, refusal, revision, audit_id, created, gone: committed.gone })
+        Ok(ExecutionResult { outcome, refusal, revision, audit_id, created, gone: commit.gone })
     }
 
     /// Whether a revision shows the result of the transaction.
-    pub(super) fn is_visible(&self, revision: &Revision, committed: &Committed) -> bool {
+    pub(super) fn is_mirrored(&self, revision: &Revision, commit: &Commit) -> bool {
         let is_gone = |znode: &ExpectedZnode| !Mirror::contains(revision, &znode.path, znode.czxid);
         let is_written = |step: &Step| match step {
             Step::SetData { path, version, .. } => {
@@ -125,7 +124,7 @@ impl Execution {
         };
         self.plan.deleted_znodes().all(is_gone)
             && self.plan.steps.iter().all(is_written)
-            && committed.created.iter().all(|(_, created)| was_created(revision, &self.plan, created))
+            && commit.created.iter().all(|(_, created)| was_created(revision, &self.plan, created))
     }
 
     /// Executes the plan, with an audit entry before and after. Fails if the first entry cannot be written.
@@ -139,8 +138,8 @@ impl Execution {
         app.audit.record_intent(&self.entry, &self.plan).await?;
         reach("intent").await;
         let mut verdict = self.commit_when_free(context).await;
-        if let Ok(committed) = &mut verdict {
-            committed.gone = wait_for_revoke(context, &self.plan).await;
+        if let Ok(commit) = &mut verdict {
+            commit.gone = wait_for_revoke(context, &self.plan).await;
         } else if let Err(Failure::Unknown { has_marker }) = verdict {
             let action = OpenAction { entry: self.entry.clone(), plan: Some(self.plan.clone()), has_marker };
             match tokio::time::timeout(RESOLVE_TIMEOUT, action.resolve(&cluster.config)).await {
@@ -213,10 +212,10 @@ impl Execution {
                 reach("committed").await;
                 let (session, audit_id) = (session.clone(), entry.audit_id.clone());
                 tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
-                Ok(Committed {
+                Ok(Commit {
                     created: transaction.created_paths(plan, created),
                     warning: (!has_marker).then(|| LIKELY_OUTCOME.to_owned()),
-                    ..Committed::default()
+                    ..Commit::default()
                 })
             }
             // The marker exists, so an earlier request with the same key has already reached this point.
@@ -366,7 +365,7 @@ impl OpenAction {
         }
         if self.has_marker {
             let was_committed = commit_marker::was_committed(&session, &self.entry.audit_id).await?;
-            return Ok(if was_committed { Ok(Committed::default()) } else { Err(Failure::not_committed()) });
+            return Ok(if was_committed { Ok(Commit::default()) } else { Err(Failure::not_committed()) });
         }
         // A transaction deletes all of its znodes or none.
         let deleted: Vec<_> = self.plan.iter().flat_map(Plan::deleted_znodes).collect();
@@ -382,20 +381,20 @@ impl OpenAction {
                 return Ok(Err(Failure::refused(RefusalCode::Unreachable, detail)));
             }
         }
-        Ok(Ok(Committed { warning: Some(LIKELY_OUTCOME.to_owned()), ..Committed::default() }))
+        Ok(Ok(Commit { warning: Some(LIKELY_OUTCOME.to_owned()), ..Commit::default() }))
     }
 }
 
 /// Records how an execution ended in the audit log, the journal and the metrics.
 async fn record_verdict(app: &App, cluster: &MirroredCluster, entry: &AuditEntry, verdict: &Verdict) {
     let (outcome, detail, created) = match verdict {
-        Ok(committed) => {
-            let gone = committed.gone.map(|gone| match gone {
+        Ok(commit) => {
+            let gone = commit.gone.map(|gone| match gone {
                 true => "the holder released the lock".to_owned(),
                 false => "the holder did not release the lock in time".to_owned(),
             });
-            let created = committed.created.first().map(|(_, new)| new);
-            ("done", committed.restriction().or(gone), created)
+            let created = commit.created.first().map(|(_, new)| new);
+            ("done", commit.caveat().or(gone), created)
         }
         Err(Failure::Refused { refusal, .. }) => ("refused", Some(refusal.detail.clone()), None),
         Err(Failure::Unknown { .. }) => {
@@ -409,7 +408,7 @@ async fn record_verdict(app: &App, cluster: &MirroredCluster, entry: &AuditEntry
     let path = entry.path.as_deref().and_then(|path| ZnodePath::parse(path).ok());
     cluster.mirror(FULL_ACCESS).journal().record(EventKind::Action, path, note);
     let recorded = async {
-        if let Ok(Committed { skipped, .. }) = verdict
+        if let Ok(Commit { skipped, .. }) = verdict
             && !skipped.is_empty()
         {
             let skipped = skipped.iter().map(|(path, _)| path).collect();

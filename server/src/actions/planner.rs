@@ -178,7 +178,8 @@ impl ClusterContext {
             ..Filter::default()
         };
         let restores = audit.page(filter, MAX_RESTORES_SCANNED).await?;
-        let is_same = |it: AuditIdentity| (it.czxid, it.version) == (first.stat.czxid, first.stat.version);
+        let is_same =
+            |znode: AuditIdentity| (znode.czxid, znode.version) == (first.stat.czxid, first.stat.version);
         let mut seen = BTreeSet::new();
         // The newest entry of each restore comes first, and has its outcome.
         for entry in restores.items.iter().filter(|entry| entry.identity.is_some_and(is_same)) {

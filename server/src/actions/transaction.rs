@@ -24,10 +24,10 @@ const MAX_PIPELINED: usize = 16;
 const READ_BATCH_SIZE: usize = 25;
 
 /// How an execution ended.
-pub(super) type Verdict = Result<Committed, Failure>;
+pub(super) type Verdict = Result<Commit, Failure>;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Committed {
+pub(super) struct Commit {
     /// Pairs of old and new paths. For znodes that did not exist before, both are the same.
     pub(super) created: Vec<(ZnodePath, ZnodePath)>,
     pub(super) warning: Option<String>,
@@ -47,9 +47,9 @@ pub(super) enum Failure {
     Undecidable,
 }
 
-impl Committed {
+impl Commit {
     /// Why less was done than requested, or why that is not certain.
-    pub(super) fn restriction(&self) -> Option<String> {
+    pub(super) fn caveat(&self) -> Option<String> {
         let skipped = self.skipped.first().map(|(path, refusal)| {
             format!("skipped znodes: {}; the first is `{path}`: {}", self.skipped.len(), refusal.detail)
         });
@@ -165,7 +165,7 @@ impl Transaction {
     ) -> Result<Self, Failure> {
         let acls = read_acls(session, plan).await?;
         let acl = |path: &ZnodePath| acls.get(path).cloned().ok_or_else(missing_identity);
-        let read = |path: &ZnodePath| znodes.get(path).ok_or_else(missing_identity);
+        let verified = |path: &ZnodePath| znodes.get(path).ok_or_else(missing_identity);
         let snapshot = |path: &ZnodePath, hash: &str| {
             let found = restored.iter().find(|saved| saved.path == *path && sha256_hex(&saved.data) == hash);
             found.ok_or_else(missing_identity)
@@ -179,7 +179,7 @@ impl Transaction {
                 Step::Pin { path, czxid } => checks.push((pin(session, path, *czxid).await?, index)),
                 Step::Check { path, version } => checks.push((Write::Check(path.clone(), *version), index)),
                 Step::Touch { path, version } => {
-                    let znode = read(path)?;
+                    let znode = verified(path)?;
                     let stat = session.set_data(path, &znode.data, *version).await;
                     let stat = stat.map_err(|error| Failure::from(error).with_path(path))?;
                     verify_identity(&znode.expected, &stat, version + 1)?;
@@ -196,12 +196,12 @@ impl Transaction {
                     unlock.push((Write::Delete(path.clone(), 0), index));
                 }
                 Step::Move { from, prefix } => {
-                    let znode = read(from)?;
+                    let znode = verified(from)?;
                     push(Write::Delete(from.clone(), znode.expected.version));
                     push(create(prefix, znode.data.clone(), Some(acl(from)?), CreateMode::Sequential));
                 }
                 Step::Rename { from, path } => {
-                    let znode = read(from)?;
+                    let znode = verified(from)?;
                     push(Write::Delete(from.clone(), znode.expected.version));
                     push(create(path, znode.data.clone(), Some(acl(from)?), CreateMode::Persistent));
                 }
@@ -212,7 +212,7 @@ impl Transaction {
                     }
                 }
                 Step::CreateOrigin { path, of, queue, prefix } => {
-                    let origin = dead_letter_origin(entry, read(of)?, queue, prefix)?;
+                    let origin = dead_letter_origin(entry, verified(of)?, queue, prefix)?;
                     push(create(path, origin, Some(acl(of)?), CreateMode::Persistent));
                 }
                 Step::Create { prefix, data, acl_of, mode } => {
@@ -225,7 +225,7 @@ impl Transaction {
                         }
                         _ => snapshot(path, expected)?.data.clone(),
                     };
-                    if read(path)?.data == data {
+                    if verified(path)?.data == data {
                         let detail = format!("`{path}` already has this data, so nothing was written");
                         return Err(Failure::refused(RefusalCode::SameData, detail));
                     }

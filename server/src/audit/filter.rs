@@ -1,4 +1,4 @@
-//! Which entries of the log a page contains.
+//! Translates filters of the audit log to SQL.
 
 use rusqlite::types::Value;
 use zooscope_protocol::{Timestamp, ZnodePath};

@@ -160,7 +160,7 @@ fn append(
     transaction.commit()
 }
 
-/// A znode as it was right before an action deleted it.
+/// A znode as it was right before an action changed or deleted it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZnodeSnapshot {
     pub path: ZnodePath,
@@ -205,7 +205,7 @@ pub(super) fn snapshots_hash(connection: &Connection, seq: u64) -> rusqlite::Res
     Ok(hash.finalize().into())
 }
 
-/// The znodes that an action deleted: those of its last attempt.
+/// The znodes that an action saved: those of its last attempt.
 pub(super) fn load_snapshots(
     connection: &Connection,
     audit_id: &str,

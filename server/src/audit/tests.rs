@@ -258,11 +258,11 @@ async fn verify_finds_every_flipped_byte() {
     let bytes = std::fs::read(&path).unwrap();
     let needle = b"an-entry-to-find";
     // In the table and in the index, each to the end of the page.
-    let places = bytes.windows(needle.len()).enumerate().filter(|(_, window)| window == needle);
-    let places: Vec<usize> = places.map(|(at, _)| at).collect();
-    assert_eq!(places.len(), 2, "{places:?}");
+    let offsets = bytes.windows(needle.len()).enumerate().filter(|(_, window)| window == needle);
+    let offsets: Vec<usize> = offsets.map(|(at, _)| at).collect();
+    assert_eq!(offsets.len(), 2, "{offsets:?}");
     let in_page = |at: usize| (at - 4..(at / SQLITE_PAGE_BYTES + 1) * SQLITE_PAGE_BYTES).step_by(5);
-    for at in places.into_iter().flat_map(in_page) {
+    for at in offsets.into_iter().flat_map(in_page) {
         let mut flipped = bytes.clone();
         flipped[at] ^= 1;
         std::fs::write(&path, &flipped).unwrap();

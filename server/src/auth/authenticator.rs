@@ -163,12 +163,12 @@ impl Authenticator {
         loop {
             let is_stopped = stop.run_until_cancelled(seconds.tick()).await.is_none();
             if self.throttle.has_unsaved() {
-                let own = self.clone();
-                tokio::task::spawn_blocking(move || own.throttle.save()).await.ok();
+                let this = self.clone();
+                tokio::task::spawn_blocking(move || this.throttle.save()).await.ok();
             }
             if self.sessions.has_unsaved() {
-                let own = self.clone();
-                let save = move || own.sessions.save(|principal| settings_hash(&own.auth(), principal));
+                let this = self.clone();
+                let save = move || this.sessions.save(|principal| settings_hash(&this.auth(), principal));
                 if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
                     tracing::warn!(%error, "cannot save the sessions; a restart may sign users out");
                 }

@@ -198,7 +198,7 @@ impl Authorizer {
     }
 
     /// Refuses plans that need more than the permissions at their paths.
-    pub fn check_plan(&self, principal: &Principal, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
+    pub fn check_safeguards(&self, principal: &Principal, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
         self.check_dead_letter_exposure(plan, cluster)?;
         let permissions = Permission::for_action(&plan.action);
         self.check_hands_off(principal, &permissions, written_paths(plan), cluster, &plan.warnings)
@@ -219,7 +219,7 @@ impl Authorizer {
         let (policy, role) = (self.policy(), principal.role);
         let denied = paths.find_map(|path| {
             let mut permissions = permissions.iter();
-            let denied = permissions.find(|it| !policy.allows_by_name(role, **it, cluster, path))?;
+            let denied = permissions.find(|needed| !policy.allows_by_name(role, **needed, cluster, path))?;
             Some((denied.name(), path))
         });
         let Some((name, path)) = denied else { return Ok(()) };
@@ -446,7 +446,7 @@ mod tests {
                 role >= permission.min_role()
             }),
         ];
-        let mut cells = 0;
+        let mut cases = 0;
         for (toml, is_allowed) in policies {
             for permission in Permission::all() {
                 for role in [Viewer, Operator, Admin] {
@@ -460,12 +460,12 @@ mod tests {
                             "{} by {role} at {at} under {toml:?}",
                             permission.name()
                         );
-                        cells += 1;
+                        cases += 1;
                     }
                 }
             }
         }
-        assert_eq!(cells, 6 * Permission::all().count() * 3 * 2);
+        assert_eq!(cases, 6 * Permission::all().count() * 3 * 2);
     }
 
     #[test]

@@ -37,29 +37,29 @@ impl std::fmt::Debug for Phc {
 impl Phc {
     /// Parses a hash. The error doesn't contain the text, which may be a password.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let make = "create it with `zooscope hash-password`";
+        let advice = "create it with `zooscope hash-password`";
         let hash = PasswordHash::new(text)
-            .map_err(|_| format!("`password` must be a password hash, not the password itself; {make}"))?;
+            .map_err(|_| format!("`password` must be a password hash, not the password itself; {advice}"))?;
         if hash.algorithm.as_str() != "argon2id" {
-            return Err(format!("`password` is not an Argon2id hash; {make}"));
+            return Err(format!("`password` is not an Argon2id hash; {advice}"));
         }
         if hash.salt.is_none() || hash.hash.is_none_or(|hash| hash.len() < 32) {
-            return Err(format!("`password` is an incomplete hash; {make}"));
+            return Err(format!("`password` is an incomplete hash; {advice}"));
         }
         let params =
-            Params::try_from(&hash).map_err(|_| format!("`password` has invalid parameters; {make}"))?;
+            Params::try_from(&hash).map_err(|_| format!("`password` has invalid parameters; {advice}"))?;
         if hash.version != Some(19)
             || params.m_cost() < MEMORY_KIB
             || params.t_cost() < PASSES
             || params.p_cost() != LANES
         {
             return Err(format!(
-                "`password` is a weak hash (minimum: version 19, m={MEMORY_KIB},t={PASSES},p={LANES}); {make}"
+                "`password` is a weak hash (minimum: version 19, m={MEMORY_KIB},t={PASSES},p={LANES}); {advice}"
             ));
         }
         if params.m_cost() > MAX_MEMORY_KIB || params.t_cost() > MAX_PASSES {
             return Err(format!(
-                "`password` is too expensive to verify (maximum: m={MAX_MEMORY_KIB},t={MAX_PASSES}); {make}"
+                "`password` is too expensive to verify (maximum: m={MAX_MEMORY_KIB},t={MAX_PASSES}); {advice}"
             ));
         }
         Ok(Self { text: text.to_owned(), memory: params.m_cost(), passes: params.t_cost() })
@@ -97,13 +97,13 @@ impl Phc {
         }
         let argon = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
         let mut computed = vec![0; expected.len()];
-        let done = argon.hash_password_into_with_memory(
+        let result = argon.hash_password_into_with_memory(
             password.as_bytes(),
             salt.as_ref(),
             &mut computed,
             &mut memory[..blocks],
         );
-        done.is_ok() && computed.ct_eq(expected.as_bytes()).into()
+        result.is_ok() && computed.ct_eq(expected.as_bytes()).into()
     }
 }
 
@@ -147,9 +147,9 @@ impl Verifier {
         drop(waiting);
         let user_exists = phc.is_some();
         let phc = phc.unwrap_or(&self.dummy_hash).clone();
-        // The task owns the permit, because it continues if the request is dropped.
         let idle = self.idle_buffers.clone();
         let verified = tokio::task::spawn_blocking(move || {
+            // The task owns the permit, because it continues if the request is dropped.
             let _permit = permit;
             let mut memory = idle.lock().pop().unwrap_or_default();
             let verified = phc.verify(&password, &mut memory);

@@ -196,10 +196,10 @@ fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<
     let mut paths: BTreeSet<ZnodePath> = paths.into_iter().cloned().collect();
     let mut containers = BTreeSet::new();
     for path in &paths {
-        let mut above = path.parent();
+        let mut ancestor = path.parent();
         // Above a known container, all are known.
-        while let Some(container) = above.filter(|path| containers.insert(path.clone())) {
-            above = container.parent();
+        while let Some(container) = ancestor.filter(|path| containers.insert(path.clone())) {
+            ancestor = container.parent();
         }
     }
     let parents: Vec<_> =
@@ -218,8 +218,8 @@ mod tests {
         ZnodePath::parse(path).unwrap()
     }
 
-    fn target(at: &str) -> Target {
-        Target { path: path(at), czxid: Zxid(1), version: 0, session: None }
+    fn target(text: &str) -> Target {
+        Target { path: path(text), czxid: Zxid(1), version: 0, session: None }
     }
 
     #[test]

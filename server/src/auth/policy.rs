@@ -182,12 +182,12 @@ impl Policy {
     }
 
     pub fn visibility(&self, role: Role, cluster: &str) -> Visibility {
-        let is_here = |pattern: &str| glob_matches(pattern, cluster);
+        let matches_cluster = |pattern: &str| glob_matches(pattern, cluster);
         let denied = |permission| {
             let rules = self.rules.iter().filter(move |rule| rule.denies(role, permission));
-            rules.filter(move |rule| is_here(&rule.cluster)).map(|rule| rule.path.clone())
+            rules.filter(move |rule| matches_cluster(&rule.cluster)).map(|rule| rule.path.clone())
         };
-        let masks = self.masks.iter().filter(|mask| role < mask.min_role && is_here(&mask.cluster));
+        let masks = self.masks.iter().filter(|mask| role < mask.min_role && matches_cluster(&mask.cluster));
         Visibility {
             hidden: denied(Permission::View).collect(),
             masked: masks.map(|mask| mask.path.clone()).chain(denied(Permission::ViewData)).collect(),
@@ -286,15 +286,15 @@ mod tests {
             "[[policy]]\npath = '/a/**'\nrequire = { ticket = 'INC-*' }\n\
              [[policy]]\npath = '/a/b/**'\nactions = ['delete']\nrequire = { reason = true }",
         );
-        let at = |permission, path: &str| {
+        let requirements = |permission, path: &str| {
             policy.check(Role::Admin, permission, "c", &ZnodePath::parse(path).unwrap()).unwrap()
         };
-        assert!(at(Permission::Release, "/a/b/c").tickets.contains("INC-*"));
+        assert!(requirements(Permission::Release, "/a/b/c").tickets.contains("INC-*"));
         assert_eq!(
-            at(Permission::Delete, "/a/b/c"),
+            requirements(Permission::Delete, "/a/b/c"),
             Requirements { reason: true, ..Requirements::default() }
         );
-        assert_eq!(at(Permission::Release, "/b"), Requirements::default());
-        assert_eq!(at(Permission::View, "/a/b"), Requirements::default());
+        assert_eq!(requirements(Permission::Release, "/b"), Requirements::default());
+        assert_eq!(requirements(Permission::View, "/a/b"), Requirements::default());
     }
 }

@@ -18,16 +18,16 @@ pub(super) fn authenticate(
     peer: IpAddr,
     address: IpAddr,
 ) -> Result<Principal, Refusal> {
-    let own = [Some(&config.user_header), config.groups_header.as_ref(), Some(&config.secret_header)];
-    let mut own = own.into_iter().flatten();
+    let names = [Some(&config.user_header), config.groups_header.as_ref(), Some(&config.secret_header)];
     let refused = |detail: &str| Err(Refusal::new(RefusalCode::NotSignedIn, detail));
     if !contains_address(&config.from, peer) {
         return refused("this console can only be reached through its proxy");
     }
     // Some proxies treat `X_User` and `X-User` as the same header, but only remove one of them from client requests.
-    if own
-        .any(|own| headers.keys().any(|name| name != own.as_str() && name.as_str().replace('_', "-") == *own))
-    {
+    let has_lookalike = |name: &String| {
+        headers.keys().any(|other| other != name.as_str() && other.as_str().replace('_', "-") == *name)
+    };
+    if names.into_iter().flatten().any(has_lookalike) {
         return refused("the request has a header that resembles the proxy's; make the proxy remove it");
     }
     let read = |name: &String| single_header(headers, name).map(str::trim);

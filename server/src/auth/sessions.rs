@@ -311,19 +311,19 @@ mod tests {
         let remote = IpAddr::from([192, 0, 2, 7]);
         std::thread::sleep(Duration::from_millis(5));
         let ann = sessions.find(&ids[1], remote).unwrap();
-        let known = sessions.list_for(&ann);
-        assert_eq!(known.len(), 3);
+        let listed = sessions.list_for(&ann);
+        assert_eq!(listed.len(), 3);
         assert_eq!(
-            (known[0].agent.as_str(), known[0].address),
+            (listed[0].agent.as_str(), listed[0].address),
             ("two", remote),
             "the one that was used last"
         );
-        assert!(known.iter().all(|session| session.left_ms <= 60_000));
+        assert!(listed.iter().all(|session| session.left_ms <= 60_000));
         assert!(
-            known.iter().all(|session| ids.iter().all(|id| *id != session.id)),
+            listed.iter().all(|session| ids.iter().all(|id| *id != session.id)),
             "this is not the secret id"
         );
-        assert!(known.iter().all(|session| sessions.find(&session.id, LOCALHOST).is_none()));
+        assert!(listed.iter().all(|session| sessions.find(&session.id, LOCALHOST).is_none()));
         let bob = sessions.list_for(&person("bob"));
         assert!(bob[0].agent.len() == MAX_AGENT_CHARS && bob[0].left_ms > 60_000, "a longer idle time");
 

@@ -24,7 +24,7 @@ pub struct Auth {
     pub oidc: Option<Oidc>,
     /// Sessions without a request for this long end, unless the user has another limit.
     pub idle: Duration,
-    /// How long sessions last in any case.
+    /// The maximum lifetime of a session.
     pub absolute: Duration,
 }
 

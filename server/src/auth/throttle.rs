@@ -301,8 +301,8 @@ mod tests {
         throttle.save();
         let file = folder.path().join(LoginThrottle::FILE);
         assert!(std::fs::metadata(&file).unwrap().len() < LoginThrottle::MAX_FILE_BYTES / 3);
-        let again = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
-        assert!(again.check("ann", address(1)).unwrap_err() + Duration::from_secs(60) > before);
+        let restarted = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
+        assert!(restarted.check("ann", address(1)).unwrap_err() + Duration::from_secs(60) > before);
     }
 
     #[test]
@@ -316,13 +316,13 @@ mod tests {
         assert!(throttle.has_unsaved());
         throttle.save();
         assert!(!throttle.has_unsaved());
-        let again = open();
+        let restarted = open();
         for name in ["ann", "nobody"] {
             let (before, after) =
-                [&throttle, &again].map(|throttle| throttle.check(name, address(1)).unwrap_err()).into();
+                [&throttle, &restarted].map(|throttle| throttle.check(name, address(1)).unwrap_err()).into();
             assert!(before.abs_diff(after) < Duration::from_secs(1), "{name}: {before:?} {after:?}");
         }
-        assert_eq!(again.check("bob", address(1)), Ok(()));
+        assert_eq!(restarted.check("bob", address(1)), Ok(()));
         let mode = std::fs::metadata(folder.path().join(LoginThrottle::FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         std::fs::write(folder.path().join(LoginThrottle::FILE), "{").unwrap();
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn stranger_cannot_lock_out_an_account() {
+    fn attacker_cannot_lock_out_an_account() {
         let folder = tempfile::tempdir().unwrap();
         let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         fail(&throttle, &["ann"], 20);
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn right_passwords_are_not_counted() {
+    fn correct_passwords_are_not_counted() {
         let folder = tempfile::tempdir().unwrap();
         let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         for _ in 0..600 {

@@ -56,10 +56,10 @@ pub struct VisibleRevision {
 
 /// The newest revision of a cluster for each set of rules that is in use.
 #[derive(Debug, Default)]
-pub struct VisibleRevisions(Mutex<HashMap<Arc<Visibility>, LastUsed>>);
+pub struct VisibleRevisions(Mutex<HashMap<Arc<Visibility>, CacheEntry>>);
 
 /// A revision and when it was last used.
-type LastUsed = (Arc<VisibleRevision>, Instant);
+type CacheEntry = (Arc<VisibleRevision>, Instant);
 
 impl Visibility {
     /// Hides nothing, but masks the data of some znodes.
@@ -71,7 +71,7 @@ impl Visibility {
         self.hidden.is_empty() && self.masked.is_empty()
     }
 
-    /// Whether the caller may know that a znode exists. What is below a hidden znode is hidden, too.
+    /// Whether the caller may know that a znode exists. Descendants of a hidden znode are hidden, too.
     pub fn can_see(&self, path: &ZnodePath) -> bool {
         !self.hidden.iter().any(|pattern| pattern.covers_tree_of(path))
     }
@@ -162,11 +162,11 @@ impl VisibleRevisions {
         }
         // Locked during the computation, so that other callers with the same rules wait for the result.
         let mut revisions = self.0.lock();
-        let known = revisions.get(visibility).map(|(known, _)| known.clone());
-        let visible = match known {
-            Some(known) if known.id() >= newest.id => known,
-            known => {
-                let earlier = known.as_ref().map(|known| &*known.revision);
+        let cached = revisions.get(visibility).map(|(cached, _)| cached.clone());
+        let visible = match cached {
+            Some(cached) if cached.id() >= newest.id => cached,
+            cached => {
+                let earlier = cached.as_ref().map(|cached| &*cached.revision);
                 let restricted = Revision::restricted(&newest, &visibility.rules(), earlier);
                 Arc::new(VisibleRevision::new(Arc::new(restricted), Arc::new(visibility.clone())))
             }
@@ -253,7 +253,6 @@ impl VisibleRevision {
         Some(lock)
     }
 
-    /// A contender of a lock.
     pub fn lock_member(&self, lock: &ZnodePath, path: &ZnodePath) -> Option<Member> {
         views::lock_member(&self.revision, lock, path)
     }
@@ -342,12 +341,12 @@ impl VisibleRevision {
     /// The findings with this code or all, the worst first.
     pub fn findings(&self, code: Option<&str>, limit: usize) -> FindingList {
         let all = self.all_findings();
-        let wanted = || all.iter().filter(|finding| code.is_none_or(|code| finding.code == code));
-        let total = u32::try_from(wanted().count()).unwrap_or(u32::MAX);
+        let matching = || all.iter().filter(|finding| code.is_none_or(|code| finding.code == code));
+        let total = u32::try_from(matching().count()).unwrap_or(u32::MAX);
         FindingList {
             total,
             counts: views::finding_counts(all),
-            rows: wanted().take(limit).cloned().collect(),
+            rows: matching().take(limit).cloned().collect(),
         }
     }
 
@@ -527,8 +526,8 @@ mod tests {
 
     fn put(tree: &mut Tree, path: &str, session: i64, data: &[u8]) {
         let path = ZnodePath::parse(path).unwrap();
-        let mut above: Vec<_> = std::iter::successors(path.parent(), ZnodePath::parent).collect();
-        while let Some(parent) = above.pop() {
+        let mut ancestors: Vec<_> = std::iter::successors(path.parent(), ZnodePath::parent).collect();
+        while let Some(parent) = ancestors.pop() {
             if tree.get(&parent).is_none() {
                 tree.put(&parent, Record::default());
             }
@@ -538,7 +537,7 @@ mod tests {
         tree.put(&path, Record { stat, data: Arc::from(data), readable: true });
     }
 
-    /// A member of a lock, an item of a queue or any other znode, with its session and its data. What a viewer may not see contains
+    /// A member of a lock, an item of a queue or any other znode, with its session and its data. Hidden names and data contain
     /// `xyzzy` or `canary`.
     fn znode() -> impl Strategy<Value = (String, i64, Vec<u8>)> {
         let directory = prop_oneof![
@@ -592,7 +591,7 @@ mod tests {
         views
     }
 
-    /// Finds what is hidden, as text and in base64. Paths that the view itself names don't count.
+    /// Finds hidden names and data, as text and in base64. Paths that the view itself names don't count.
     fn leak(content: &Content) -> Option<&'static str> {
         let text = serde_json::to_string(content).unwrap();
         ["xyzzy", "canary", "Y2FuYXJ5", "NhbmFyeQ", "jYW5hcn"].into_iter().find(|word| text.contains(word))

@@ -299,7 +299,7 @@ pub(crate) mod tests {
 
     #[test]
     fn errors_name_the_key() {
-        for (toml, says) in [
+        for (toml, expected) in [
             ("mode = 'open'", "auth.mode"),
             ("mode = 'static'", "auth.user"),
             ("mode = 'oidc'", "auth.oidc"),
@@ -323,7 +323,7 @@ pub(crate) mod tests {
             ),
         ] {
             let error = check(toml).expect_err(toml);
-            assert!(error.contains(says), "{toml}: {error}");
+            assert!(error.contains(expected), "{toml}: {error}");
         }
         let token = format!(
             "[[token]]\nname = 't'\nsha256 = '{}'\nrole = 'viewer'\nexpires = '2100-01-01T00:00:00Z'",

@@ -62,19 +62,19 @@ mod tests {
 
     #[test]
     fn first_matching_table_wins() {
-        let letters = DeadLetters::parse(vec![
+        let dead_letters = DeadLetters::parse(vec![
             table("/billing/**", "/dead{path}"),
             table("/*", "{parent}/{name}-dead"),
             table("/a/*", "{parent}/{name}-dead"),
         ])
         .unwrap();
-        let of = |path: &str| {
-            letters.directory_for(&ZnodePath::parse(path).unwrap()).map(|path| path.as_str().to_owned())
+        let directory = |path: &str| {
+            dead_letters.directory_for(&ZnodePath::parse(path).unwrap()).map(|path| path.as_str().to_owned())
         };
-        assert_eq!(of("/billing/eu/invoices").as_deref(), Some("/dead/billing/eu/invoices"));
-        assert_eq!(of("/queue").as_deref(), Some("/queue-dead"));
-        assert_eq!(of("/a/queue").as_deref(), Some("/a/queue-dead"));
-        assert_eq!(of("/b/queue"), None);
+        assert_eq!(directory("/billing/eu/invoices").as_deref(), Some("/dead/billing/eu/invoices"));
+        assert_eq!(directory("/queue").as_deref(), Some("/queue-dead"));
+        assert_eq!(directory("/a/queue").as_deref(), Some("/a/queue-dead"));
+        assert_eq!(directory("/b/queue"), None);
     }
 
     #[test]

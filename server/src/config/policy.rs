@@ -177,7 +177,7 @@ pub(crate) mod tests {
 
     #[test]
     fn errors_name_the_key() {
-        for (toml, says) in [
+        for (toml, expected) in [
             ("[[policy]]\npath = 'a'\ndeny = { viewer = ['view'] }", "policy.path"),
             ("[[policy]]\npath = '/a'", "has no effect"),
             ("[[policy]]\npath = '/a'\ndeny = { viewer = ['look'] }", "policy.deny of `/a`"),
@@ -191,7 +191,7 @@ pub(crate) mod tests {
             ("[[mask]]\npath = '/a//b'", "mask.path"),
         ] {
             let error = read(toml).expect_err(toml);
-            assert!(error.contains(says), "{toml}: {error}");
+            assert!(error.contains(expected), "{toml}: {error}");
         }
     }
 

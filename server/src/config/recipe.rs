@@ -40,16 +40,16 @@ pub(crate) fn from_toml(text: &str) -> Result<Vec<Declaration>, toml::de::Error>
 mod tests {
     use super::*;
 
-    fn checked(toml: &str) -> Result<Arc<Declarations>, String> {
+    fn parse(toml: &str) -> Result<Arc<Declarations>, String> {
         parse_recipes(from_toml(toml).map_err(|error| error.to_string())?).map_err(|error| error.to_string())
     }
 
     #[test]
     fn errors_name_the_recipe_and_key() {
-        let right =
+        let valid =
             "[[recipe]]\nname = 'orders'\npath = '/app/*'\nkind = 'mutex'\nmembers = 'n-(?<sequence>\\d+)'\n";
-        assert_eq!(checked(right).unwrap().iter().count(), 1);
-        for (change, says) in [
+        assert_eq!(parse(valid).unwrap().iter().count(), 1);
+        for (change, expected) in [
             ("readers = 'r'", "recipe.orders.readers"),
             ("capacity = 2", "recipe.orders.capacity"),
             ("identity = { json = 'owner' }", "recipe.orders.identity"),
@@ -69,8 +69,8 @@ mod tests {
                 "recipe.b.members",
             ),
         ] {
-            let error = checked(&format!("{right}{change}")).expect_err(change);
-            assert!(error.contains(says), "{change}: {error}");
+            let error = parse(&format!("{valid}{change}")).expect_err(change);
+            assert!(error.contains(expected), "{change}: {error}");
         }
     }
 

@@ -94,10 +94,10 @@ impl Sources {
     }
 
     fn source(&self, key: &str) -> String {
-        let is_related = |own: &&String| is_within(key, own) || is_within(own, key);
+        let is_related = |other: &&String| is_within(key, other) || is_within(other, key);
         match (self.variable_keys.iter().rfind(is_related), &self.file) {
             (None, Some(file)) => file.display().to_string(),
-            (own, _) => variable_name(own.map_or(key, String::as_str)),
+            (related, _) => variable_name(related.map_or(key, String::as_str)),
         }
     }
 
@@ -109,20 +109,21 @@ impl Sources {
             let value = if is_secret { "(hidden)".into() } else { value };
             settings.insert(key.clone(), Setting { key, value, source });
         };
-        let mut own = self.table.clone();
+        let mut explicit = self.table.clone();
         if !flags.zookeeper.is_empty() {
-            own.remove("cluster");
+            explicit.remove("cluster");
         }
         let mut defaults: Table = toml::from_str(EXAMPLE).unwrap_or_default();
         if let Some(Value::Array(clusters)) = defaults.get_mut("cluster") {
-            let count = own.get("cluster").and_then(Value::as_array).map_or(flags.zookeeper.len(), Vec::len);
+            let count =
+                explicit.get("cluster").and_then(Value::as_array).map_or(flags.zookeeper.len(), Vec::len);
             *clusters = clusters.iter().cycle().take(count.max(1)).cloned().collect();
         }
         flatten(defaults).into_iter().for_each(|(key, value)| add(key, value, "default".to_owned()));
-        let own = flatten(own);
-        own.iter().for_each(|(key, value)| add(key.clone(), value.clone(), self.source(key)));
+        let explicit = flatten(explicit);
+        explicit.iter().for_each(|(key, value)| add(key.clone(), value.clone(), self.source(key)));
         for Setting { key, value, source } in resolved {
-            if source != "default" || !own.contains_key(&key) {
+            if source != "default" || !explicit.contains_key(&key) {
                 add(key, value, source);
             }
         }
@@ -202,14 +203,14 @@ fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
 
 /// Each value with its complete key. Lists of plain values stay whole.
 fn flatten(table: Table) -> BTreeMap<String, Value> {
-    let (mut values, mut open) = (BTreeMap::new(), Vec::from_iter(table));
-    while let Some((key, value)) = open.pop() {
+    let (mut values, mut pending) = (BTreeMap::new(), Vec::from_iter(table));
+    while let Some((key, value)) = pending.pop() {
         match value {
             Value::Table(table) => {
-                open.extend(table.into_iter().map(|(name, value)| (format!("{key}.{name}"), value)));
+                pending.extend(table.into_iter().map(|(name, value)| (format!("{key}.{name}"), value)));
             }
             Value::Array(list) if list.iter().any(Value::is_table) => {
-                open.extend(
+                pending.extend(
                     list.into_iter().enumerate().map(|(index, value)| (format!("{key}.{index}"), value)),
                 );
             }

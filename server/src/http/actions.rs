@@ -26,7 +26,6 @@ pub(super) async fn plan(
     Ok(Json(context.plan(&action).await?))
 }
 
-/// `{digest}`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Digest {
     pub(super) digest: String,
@@ -60,8 +59,8 @@ pub(super) async fn permissions(
     let is_hidden = !path.is_root() && !authorizer.visibility(principal, name).can_see(&path);
     let permissions = Permission::all().map(|permission| {
         // The refusal would quote the rule that hides the path. Check a hidden path as if no rule applied to it.
-        let is_quoted = is_hidden && !permission.writes();
-        let paths = if is_quoted { BTreeSet::new() } else { BTreeSet::from([path.clone()]) };
+        let ignores_rules = is_hidden && !permission.writes();
+        let paths = if ignores_rules { BTreeSet::new() } else { BTreeSet::from([path.clone()]) };
         let check = authorizer.check(principal, &BTreeSet::from([permission]), &paths, name);
         PermissionBody {
             permission: permission.name().to_owned(),
@@ -90,8 +89,8 @@ pub(super) async fn freeze(
         app.audit.record_event_intent(&principal, "freeze", format!("{verb} all actions: {reason}")).await;
     // A full disk must not prevent a freeze, only its end.
     let event = if on { event.ok() } else { Some(event?) };
-    let (own, by) = (app.clone(), on.then(|| principal.name.clone()));
-    let saved = tokio::task::spawn_blocking(move || own.authorizer.freeze.set(by, &reason)).await;
+    let (shared, by) = (app.clone(), on.then(|| principal.name.clone()));
+    let saved = tokio::task::spawn_blocking(move || shared.authorizer.freeze.set(by, &reason)).await;
     let error = match saved {
         Ok(saved) => saved.err().map(|error| error_chain(&error)),
         Err(error) => Some(error_chain(&error)),

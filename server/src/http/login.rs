@@ -27,7 +27,7 @@ const OIDC_START: &str = "/oidc/start";
 /// How users sign in here. The answer is public, so it names no versions or accounts.
 pub(super) async fn method(State(app): State<App>) -> Json<LoginMethod> {
     let mode = app.authenticator.mode;
-    Json(LoginMethod { mode, start: (mode == AuthMode::Oidc).then(|| own_path(&app, OIDC_START)) })
+    Json(LoginMethod { mode, start: (mode == AuthMode::Oidc).then(|| with_base_path(&app, OIDC_START)) })
 }
 
 /// Signs in with a password.
@@ -96,10 +96,10 @@ pub(super) async fn sign_in_with_key(
     let principal = app.authenticator.redeem_key(key, address)?;
     record_login(app, &principal).await;
     let (cookie, _) = create_session(app, headers, principal)?;
-    Some(([(header::SET_COOKIE, cookie)], Redirect::to(&own_path(app, "/"))).into_response())
+    Some(([(header::SET_COOKIE, cookie)], Redirect::to(&with_base_path(app, "/"))).into_response())
 }
 
-fn own_path(app: &App, path: &str) -> String {
+fn with_base_path(app: &App, path: &str) -> String {
     format!("{}{path}", app.config.listen.base_path)
 }
 
@@ -166,7 +166,7 @@ pub(super) async fn oidc_start(
     let Ok(step_up_subject) = again.then(|| principal.map(|principal| principal.subject)).transpose() else {
         return Ok(redirect_to_login(&app, SignInError::Ended));
     };
-    let back = back.unwrap_or_else(|| own_path(&app, "/"));
+    let back = back.unwrap_or_else(|| with_base_path(&app, "/"));
     if !is_local_path(&back) {
         let detail = "`back` must be a page of this console, for example /c/prod/locks";
         return Err(Problem::bad_request(detail));
@@ -188,8 +188,8 @@ pub(super) async fn oidc_callback(
     Query(callback): Query<Callback>,
 ) -> Result<Response, Problem> {
     let provider = oidc_provider(&app)?;
-    let own_cookie = authenticator::cookie_value(&headers, &app.authenticator.cookies.oidc_name());
-    let (principal, back) = match provider.finish_login(callback, own_cookie, address).await {
+    let cookie = authenticator::cookie_value(&headers, &app.authenticator.cookies.oidc_name());
+    let (principal, back) = match provider.finish_login(callback, cookie, address).await {
         Ok(login) => login,
         Err(error) => return Ok(reject_login(&app, address, &error).await),
     };
@@ -262,7 +262,7 @@ async fn reject_login(app: &App, address: IpAddr, error: &Error) -> Response {
 }
 
 fn redirect_to_login(app: &App, error: SignInError) -> Response {
-    Redirect::to(&own_path(app, &format!("/login?why={}", error.name()))).into_response()
+    Redirect::to(&with_base_path(app, &format!("/login?why={}", error.name()))).into_response()
 }
 
 /// The caller's sign-in sessions, the last used first. Empty if each request is authenticated by itself.
@@ -295,9 +295,9 @@ pub(super) async fn end_other_sessions(State(app): State<App>, principal: Princi
 async fn end_own_sessions(
     app: &App,
     principal: &Principal,
-    which: impl Fn(&SessionKey, &str) -> bool,
+    matches: impl Fn(&SessionKey, &str) -> bool,
 ) -> usize {
-    let ended = app.authenticator.sessions.end_for(&principal.subject, which);
+    let ended = app.authenticator.sessions.end_for(&principal.subject, matches);
     if ended > 0 {
         tracing::info!(subject = principal.subject, address = %principal.address, ended, "user ended own sessions");
         app.audit.record_event(principal, "sign_out", format!("ended {ended} of their own sessions")).await;
@@ -311,8 +311,8 @@ mod tests {
 
     #[test]
     fn return_path_must_be_local() {
-        for own in ["/", "/c/prod/locks?q=a%20b"] {
-            assert!(is_local_path(own), "{own}");
+        for local in ["/", "/c/prod/locks?q=a%20b"] {
+            assert!(is_local_path(local), "{local}");
         }
         for other in [
             "",

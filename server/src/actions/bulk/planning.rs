@@ -259,7 +259,7 @@ impl ClusterContext {
         };
         BulkJob {
             cluster: self.name().to_owned(),
-            subject: self.principal.subject.clone(),
+            owner: self.principal.subject.clone(),
             plan,
             batching,
             items,
@@ -358,7 +358,7 @@ fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
     }
     let Some(text) = filter.q.as_deref().filter(|text| !text.is_empty()) else { return true };
     let text = text.to_lowercase();
-    let contains = |place: &str| place.to_lowercase().contains(&text);
+    let contains = |field: &str| field.to_lowercase().contains(&text);
     let is_in_origin = || {
         let origin = item.dead_letter_origin.as_ref();
         origin.is_some_and(|origin| contains(&origin.reason) || contains(origin.origin.as_str()))
@@ -400,9 +400,9 @@ impl Batching {
             total += bytes;
             // The permit of each item then covers the transaction.
             let parent = action.path().and_then(ZnodePath::parent);
-            let is_together =
+            let is_same_directory =
                 self == Self::Subtree || *directory.get_or_insert_with(|| parent.clone()) == parent;
-            total <= max_bytes && is_together
+            total <= max_bytes && is_same_directory
         });
         fitting.count().max(1)
     }
@@ -492,7 +492,7 @@ mod tests {
         assert_eq!(size(&[("/q/a", MAX_BATCH_BYTES + 1), ("/q/b", 1)]), 1, "a large item is alone");
         assert_eq!(size(&[("/q/a", 1), ("/q/b", 1), ("/p/a", 1)]), 2, "another queue is another batch");
         assert_eq!(size(&[]), 1);
-        let subtree: Vec<_> = (0..1_500).map(|at| item(&format!("/a/{at}/b"), 1, 10)).collect();
+        let subtree: Vec<_> = (0..1_500).map(|index| item(&format!("/a/{index}/b"), 1, 10)).collect();
         assert_eq!(
             (Batching::Subtree.batch_count(&subtree), Batching::Single.batch_count(&subtree)),
             (2, 1_500)

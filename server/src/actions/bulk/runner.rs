@@ -16,7 +16,7 @@ use crate::actions::acl::AclChange;
 use crate::actions::commit_marker::operation_id;
 use crate::actions::executor::{Execution, open_session};
 use crate::actions::failpoint::reach;
-use crate::actions::transaction::{Committed, Failure, pipelined, verify_identity};
+use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
 use crate::app::ClusterContext;
 use crate::audit::job_detail;
 use crate::auth::{Permit, permission};
@@ -128,14 +128,14 @@ impl BulkRun {
             let verdict = execution.execute(&self.context).await;
             let audit_id = &execution.entry.audit_id;
             match verdict {
-                Ok(Ok(committed)) => {
+                Ok(Ok(commit)) => {
                     state.consecutive_failures = 0;
                     state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
-                    self.paths_of(&batch).for_each(|path| self.add_committed(path, audit_id, &committed));
+                    self.paths_of(&batch).for_each(|path| self.add_committed(path, audit_id, &commit));
                     // The next transaction depends on restored znodes, and a restoration on the deletion before it.
                     if matches!(self.job.plan.action, BulkAction::Delete {} | BulkAction::Restore {}) {
-                        let is_visible = |revision: &Revision| execution.is_visible(revision, &committed);
-                        let waiting = self.context.mirror().wait_for(RESULT_TIMEOUT, is_visible);
+                        let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, &commit);
+                        let waiting = self.context.mirror().wait_for(RESULT_TIMEOUT, is_mirrored);
                         self.context.app.stop.run_until_cancelled(waiting).await;
                     }
                     return Ok(());
@@ -208,12 +208,12 @@ impl BulkRun {
             return None;
         }
         // Steps after the failed one were not executed, so this can time out.
-        let is_visible = |revision: &Revision| {
+        let is_mirrored = |revision: &Revision| {
             touches.iter().all(|(path, version)| {
                 revision.tree.get(path).is_none_or(|znode| znode.stat().version != *version)
             })
         };
-        Some(self.context.mirror().wait_for(MIRROR_TIMEOUT, is_visible).await)
+        Some(self.context.mirror().wait_for(MIRROR_TIMEOUT, is_mirrored).await)
     }
 
     /// Removes the items that have changed since the plan, according to the mirror and to ZooKeeper itself, and returns them.
@@ -271,14 +271,14 @@ impl BulkRun {
         Err(format!("{MAX_CONSECUTIVE_FAILURES} items failed in a row; the last error: {}", refusal.detail))
     }
 
-    fn add_committed(&self, path: &ZnodePath, audit_id: &str, committed: &Committed) {
-        let detail = match committed.skipped.iter().find(|(skipped, _)| skipped == path) {
+    fn add_committed(&self, path: &ZnodePath, audit_id: &str, commit: &Commit) {
+        let detail = match commit.skipped.iter().find(|(skipped, _)| skipped == path) {
             // A restoration has one result for all of its znodes.
-            _ if self.job.batching == Batching::Single => committed.restriction(),
+            _ if self.job.batching == Batching::Single => commit.caveat(),
             Some((_, refusal)) => return self.add_refused(path, Some(audit_id), refusal),
-            None => committed.warning.clone(),
+            None => commit.warning.clone(),
         };
-        let created = committed.created.iter().find(|(old, _)| old == path).map(|(_, new)| new.clone());
+        let created = commit.created.iter().find(|(old, _)| old == path).map(|(_, new)| new.clone());
         let result = result(path, BulkOutcome::Done, detail, Some(audit_id));
         self.job.add_result(BulkResult { created, ..result });
     }

@@ -56,9 +56,9 @@ impl Format {
             return csv(entries.iter().map(cells));
         }
         let mut bytes = Vec::new();
-        for (place, entry) in entries.iter().enumerate() {
+        for (index, entry) in entries.iter().enumerate() {
             if self == Self::Json {
-                bytes.extend(if first && place == 0 { b"\n".as_slice() } else { b",\n" });
+                bytes.extend(if first && index == 0 { b"\n".as_slice() } else { b",\n" });
             }
             // Writing an entry as JSON cannot fail.
             bytes.extend(serde_json::to_vec(entry).unwrap_or_default());
@@ -161,8 +161,8 @@ fn csv<const N: usize>(records: impl Iterator<Item = [String; N]>) -> Vec<u8> {
 /// Marks a cell as text with an apostrophe if a spreadsheet could take it for a formula. Existing apostrophes are doubled, so that cells
 /// can be read back.
 fn escape_formula(mut cell: String) -> String {
-    const BEGINNINGS: [char; 12] = ['=', '+', '-', '@', '\t', '\r', '\n', '\'', '＝', '＋', '－', '＠'];
-    if cell.starts_with(BEGINNINGS) {
+    const PREFIXES: [char; 12] = ['=', '+', '-', '@', '\t', '\r', '\n', '\'', '＝', '＋', '－', '＠'];
+    if cell.starts_with(PREFIXES) {
         cell.insert(0, '\'');
     }
     cell
