@@ -87,7 +87,7 @@ fn truncate_data(action: &mut Action, length: usize) {
         | Action::SetData(SetData { data, .. })
         | Action::Put(Put { data, .. }) => data.0.truncate(length),
         Action::Batch(Batch { actions }) => {
-            actions.iter_mut().for_each(|action| truncate_data(action, length))
+            actions.iter_mut().for_each(|action| truncate_data(action, length));
         }
         Action::Release(_)
         | Action::Revoke(_)
