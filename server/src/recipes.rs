@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use zooscope_model::{Declarations, Declared, DeclaredError};
+use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
 
 use crate::config::recipe::{from_toml, to_toml};
@@ -32,14 +32,14 @@ pub enum Error {
     )]
     Toml { path: PathBuf, source: Box<toml::de::Error> },
     #[error("`{path}`: the recipe `{name}` is invalid; correct or delete it")]
-    Recipe { path: PathBuf, name: String, source: DeclaredError },
+    Recipe { path: PathBuf, name: String, source: DeclarationError },
 }
 
 /// Why a recipe cannot be saved, changed or deleted.
 #[derive(Debug, thiserror::Error)]
 pub enum ChangeError {
     #[error("`{key}`: {0}", key = .0.key())]
-    Invalid(#[from] DeclaredError),
+    Invalid(#[from] DeclarationError),
     #[error("there is no recipe with this name")]
     Unknown,
     #[error("this recipe is in the configuration file; change it there, and restart the console")]
@@ -72,7 +72,7 @@ impl Recipes {
         });
         let active = saved.iter().try_fold(Declarations::clone(&configured), |all, recipe| {
             let invalid = |source| Error::Recipe { path: path.clone(), name: recipe.name.clone(), source };
-            Declared::new(recipe.clone()).and_then(|declared| all.with(declared)).map_err(invalid)
+            DeclaredRecipe::new(recipe.clone()).and_then(|declared| all.with(declared)).map_err(invalid)
         })?;
         Ok(Self { configured, path, mirrors: Vec::new(), active: Mutex::new(Arc::new(active)) })
     }
@@ -94,7 +94,7 @@ impl Recipes {
     /// Saves a recipe and publishes it to the mirrors. Blocks.
     pub fn add(&self, recipe: Declaration) -> Result<(), ChangeError> {
         let mut active = self.active.lock();
-        let changed = Declarations::clone(&active).with(Declared::new(recipe)?)?;
+        let changed = Declarations::clone(&active).with(DeclaredRecipe::new(recipe)?)?;
         self.apply(&mut active, changed)
     }
 
@@ -117,7 +117,7 @@ impl Recipes {
         let index = saved.iter().position(|recipe| recipe.name == name).ok_or(ChangeError::Unknown)?;
         saved.splice(index..=index, replacement);
         let changed = saved.iter().try_fold(Declarations::clone(&self.configured), |all, recipe| {
-            all.with(Declared::new(recipe.clone())?)
+            all.with(DeclaredRecipe::new(recipe.clone())?)
         })?;
         self.apply(&mut active, changed)
     }
@@ -158,7 +158,7 @@ mod tests {
     }
 
     fn configured() -> Arc<Declarations> {
-        Arc::new(Declarations::default().with(Declared::new(recipe("ours")).unwrap()).unwrap())
+        Arc::new(Declarations::default().with(DeclaredRecipe::new(recipe("ours")).unwrap()).unwrap())
     }
 
     #[test]
@@ -167,8 +167,11 @@ mod tests {
         let recipes = Recipes::open(folder.path(), configured()).unwrap();
         recipes.add(recipe("a")).unwrap();
         recipes.add(recipe("b")).unwrap();
-        assert!(matches!(recipes.add(recipe("a")), Err(ChangeError::Invalid(DeclaredError::NameTaken))));
-        assert!(matches!(recipes.add(recipe("ours")), Err(ChangeError::Invalid(DeclaredError::NameTaken))));
+        assert!(matches!(recipes.add(recipe("a")), Err(ChangeError::Invalid(DeclarationError::NameTaken))));
+        assert!(matches!(
+            recipes.add(recipe("ours")),
+            Err(ChangeError::Invalid(DeclarationError::NameTaken))
+        ));
         assert!(matches!(recipes.remove("ours"), Err(ChangeError::Configured)));
         assert!(matches!(recipes.remove("nobody"), Err(ChangeError::Unknown)));
         let reopened = Recipes::open(folder.path(), configured()).unwrap();
@@ -182,7 +185,7 @@ mod tests {
             [("c", "b", "taken"), ("c", "ours", "taken"), ("a", "a", "unknown"), ("ours", "d", "configured")]
         {
             let error = match reopened.replace(name, recipe(new_name)) {
-                Err(ChangeError::Invalid(DeclaredError::NameTaken)) => "taken",
+                Err(ChangeError::Invalid(DeclarationError::NameTaken)) => "taken",
                 Err(ChangeError::Unknown) => "unknown",
                 Err(ChangeError::Configured) => "configured",
                 other => panic!("{name} with {new_name}: {other:?}"),

@@ -12,7 +12,7 @@ use crate::members::{
     Declarations, Directory, INNER_LOCK_SUFFIX, MemberIndex, MemberIndexes, classify_child,
 };
 use crate::recipes::{
-    Detected, DetectedLock, DetectedQueue, dependent_directories, detect, is_single_lock_name,
+    DetectedLock, DetectedQueue, Detection, dependent_directories, detect, is_single_lock_name,
     lock_by_recipe, may_be_single_lock,
 };
 use crate::tree::{Difference, Name, Tree, Znode};
@@ -69,7 +69,7 @@ impl Catalog {
         catalog
     }
 
-    /// A catalogue without locks and queues, and the directories that may be some.
+    /// A catalogue without locks and queues, and the directories to examine for them.
     fn indexed(tree: &Tree, declarations: Arc<Declarations>) -> (Self, BTreeSet<ZnodePath>) {
         let mut catalog = Self { declarations, ..Self::default() };
         let mut changed = BTreeSet::new();
@@ -106,13 +106,13 @@ impl Catalog {
     }
 
     /// Whether building a new catalogue is faster than an update. In the first scan everything is new.
-    pub(crate) fn is_first(before: &Tree, after: &Tree) -> bool {
+    pub(crate) fn is_first_scan(before: &Tree, after: &Tree) -> bool {
         before.len() == 1 && after.len() > 1_000
     }
 
     /// Updates the catalogue of the tree `before` to the tree `after`.
     pub(crate) fn updated(&self, before: &Tree, after: &Tree, differences: &[Difference]) -> CatalogUpdate {
-        if Self::is_first(before, after) {
+        if Self::is_first_scan(before, after) {
             let catalog = Self::of(after, self.declarations.clone());
             let changed = catalog.locks.keys().chain(catalog.queues.keys()).cloned().collect();
             return CatalogUpdate { catalog, changed };
@@ -153,12 +153,12 @@ impl Catalog {
         let declared = self.member_indexes.iter().filter(|(_, index)| index.declared.is_some());
         directories.extend(declared.map(|(path, _)| path.clone()));
         for path in &directories {
-            let is = declarations.of(path);
-            let was = self.member_indexes.get(path).and_then(|index| index.declared.as_ref());
-            if was == is {
+            let new = declarations.of(path);
+            let old = self.member_indexes.get(path).and_then(|index| index.declared.as_ref());
+            if old == new {
                 continue;
             }
-            match tree.get(path).and_then(|znode| MemberIndex::of(znode, is)) {
+            match tree.get(path).and_then(|znode| MemberIndex::of(znode, new)) {
                 Some(index) => drop(catalog.member_indexes.insert(path.clone(), index)),
                 None => drop(catalog.member_indexes.remove(path)),
             }
@@ -218,16 +218,16 @@ impl Catalog {
             let classify = |directory: Option<&Znode>| {
                 classify_child(declared.as_deref(), &name, directory?.child(&name)?)
             };
-            let (was, is) = (classify(before), classify(after));
-            if was == is {
+            let (old, new) = (classify(before), classify(after));
+            if old == new {
                 continue;
             }
             changed = true;
-            if let Some(was) = was {
-                index.remove(was);
+            if let Some(old) = old {
+                index.remove(old);
             }
-            if let Some(is) = is {
-                index.add(is);
+            if let Some(new) = new {
+                index.add(new);
             }
         }
         if !changed {
@@ -244,8 +244,8 @@ impl Catalog {
         for path in directories {
             let directory = Directory::at(tree, &self.member_indexes, path);
             let (lock, queue) = match directory.and_then(|directory| detect(&directory)) {
-                Some(Detected::Lock(lock)) => (Some(lock), None),
-                Some(Detected::Queue(queue)) => (None, Some(queue)),
+                Some(Detection::Lock(lock)) => (Some(lock), None),
+                Some(Detection::Queue(queue)) => (None, Some(queue)),
                 None => (None, None),
             };
             store(&mut self.locks, path, lock);

@@ -18,7 +18,7 @@ const SEQUENCE_WARNING: u32 = 2_000_000_000;
 const SEQUENCE_END: u32 = 2_147_483_647;
 
 /// The largest reply that a Java client accepts by default: `CLIENT_MAX_PACKET_LENGTH_DEFAULT` of `ZKClientConfig`, 3.5 to 3.9.
-pub(crate) const MAX_ANSWER_BYTES: usize = 4_096 * 1_024;
+pub(crate) const MAX_REPLY_BYTES: usize = 4_096 * 1_024;
 
 /// Why a child of a declared directory is foreign.
 const NOT_DECLARED: &str =
@@ -41,12 +41,12 @@ pub(crate) fn of_directory(path: &ZnodePath, znode: &Znode) -> Vec<Finding> {
 /// The approximate size of the reply to `getChildren2`. It is estimated from the first and last names, because members of one kind have
 /// names of the same length.
 pub(crate) fn list_bytes(znode: &Znode) -> usize {
-    const SAMPLE: usize = 16;
+    const SAMPLE_SIZE: usize = 16;
     /// The header, the length of the list, a stat.
     const ENVELOPE_BYTES: usize = 88;
     const LENGTH_BYTES: usize = 4;
     let names = znode.child_map();
-    let sample = names.iter().take(SAMPLE).chain(names.iter().rev().take(SAMPLE));
+    let sample = names.iter().take(SAMPLE_SIZE).chain(names.iter().rev().take(SAMPLE_SIZE));
     let (count, bytes) =
         sample.fold((0, 0), |(count, bytes), (name, _)| (count + 1, bytes + name.len() + LENGTH_BYTES));
     (names.len() * bytes).checked_div(count).unwrap_or(0) + ENVELOPE_BYTES
@@ -80,7 +80,7 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     if znode.child_count() < 10_000 {
         return None;
     }
-    let tenths = list_bytes(znode) * 10 / MAX_ANSWER_BYTES;
+    let tenths = list_bytes(znode) * 10 / MAX_REPLY_BYTES;
     let (severity, size) = match tenths {
         ..7 => return None,
         7..10 => (

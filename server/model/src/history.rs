@@ -22,7 +22,7 @@ pub(crate) use returning_items::{ReturningItem, ReturningItems};
 pub struct History {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
     pub(crate) flows: OrdMap<ZnodePath, Arc<QueueFlow>>,
-    /// Locks and queues whose directories are empty, for example between two holders. Nothing else shows what they are.
+    /// Locks and queues whose directories are empty, for example between two holders. They cannot be recognised from the tree.
     pub(crate) idle_locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
     pub(crate) idle_queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
     /// By semaphore.
@@ -41,7 +41,7 @@ pub(crate) struct StalledLease {
     pub(crate) since: Timestamp,
 }
 
-/// Since when the first holder of a lock holds it.
+/// The tenure of the first holder of a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Tenure {
     pub(crate) holder: ZnodePath,
@@ -60,7 +60,7 @@ pub(crate) struct QueueFlow {
     pub(crate) in_rate: Option<f64>,
     pub(crate) out_rate: Option<f64>,
     pub(crate) trend: Vec<u32>,
-    /// Since when it has items and none has left.
+    /// The start of the current period in which it has items and none leaves.
     pub(crate) stalled_since: Option<Timestamp>,
     head: Option<HeadItem>,
 }
@@ -246,7 +246,7 @@ impl QueueFlow {
     const TICKS_PER_TREND_POINT: u64 = 5;
     const MAX_TREND_POINTS: usize = 60;
 
-    /// Since when the same item is at the head, if others have left since then.
+    /// When the first item reached the head, if others have left since then.
     pub(crate) fn head_passed_over(&self) -> Option<Timestamp> {
         let (head, last) = (self.head?, self.samples.back()?);
         (last.deleted != head.deleted).then_some(head.since)

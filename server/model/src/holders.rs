@@ -5,11 +5,11 @@ use zooscope_protocol::{LockMode, Member, MemberState, Timestamp, ZnodePath};
 
 use crate::members::{Directory, MemberDirectory, MemberKind, Members, single_holder};
 
-mod line;
+mod ordered;
 mod read_write;
 mod semaphore;
 
-use line::{Line, WaitsFor};
+use ordered::{OrderedLock, WaitsFor};
 use read_write::ReadWrite;
 use semaphore::Semaphore;
 
@@ -25,7 +25,7 @@ pub(crate) enum HolderRule {
     /// The readers before the first writer hold, or that writer alone.
     ReadWrite { members: MemberKind, readers: ReaderRule },
     /// The first few members hold.
-    FirstFew { members: MemberKind, places: u32 },
+    FirstFew { members: MemberKind, capacity: u32 },
     /// All members hold.
     All(MemberKind),
     /// The members of a group, which has nothing to hold.
@@ -59,7 +59,7 @@ pub(crate) struct LockCounts {
     pub(crate) waiting_since: Option<Timestamp>,
 }
 
-trait Layout {
+trait Contenders {
     fn counts(&self) -> LockCounts;
     fn holders(&self, limit: usize) -> Vec<Member>;
     fn waiters(&self, limit: usize) -> Vec<Member>;
@@ -96,33 +96,33 @@ impl HolderRule {
     }
 
     pub(crate) fn counts(&self, directory: &Directory<'_>) -> LockCounts {
-        let Some(layout) = self.layout(directory) else { return LockCounts::default() };
-        let mut counts = layout.counts();
+        let Some(contenders) = self.contenders(directory) else { return LockCounts::default() };
+        let mut counts = contenders.counts();
         if counts.blocked > 0 && counts.waiting_since.is_none() {
-            counts.waiting_since = layout.waiters(1).first().map(|member| member.created);
+            counts.waiting_since = contenders.waiters(1).first().map(|member| member.created);
         }
         counts
     }
 
     /// The first holders, in their order.
     pub(crate) fn holders(&self, directory: &Directory<'_>, limit: usize) -> Vec<Member> {
-        self.layout(directory).map(|layout| layout.holders(limit)).unwrap_or_default()
+        self.contenders(directory).map(|contenders| contenders.holders(limit)).unwrap_or_default()
     }
 
     /// The first waiters, the next holder first.
     pub(crate) fn waiters(&self, directory: &Directory<'_>, limit: usize) -> Vec<Member> {
-        self.layout(directory).map(|layout| layout.waiters(limit)).unwrap_or_default()
+        self.contenders(directory).map(|contenders| contenders.waiters(limit)).unwrap_or_default()
     }
 
     pub(crate) fn member(&self, directory: &Directory<'_>, path: &ZnodePath) -> Option<Member> {
-        self.layout(directory)?.member(path)
+        self.contenders(directory)?.member(path)
     }
 
     /// The maximum number of holders, where it is known.
     pub(crate) fn capacity(&self, directory: &Directory<'_>) -> Option<u32> {
         match self {
             Self::First { .. } | Self::FirstOfSeveral | Self::Znode { .. } | Self::Child { .. } => Some(1),
-            Self::FirstFew { places, .. } => Some(*places),
+            Self::FirstFew { capacity, .. } => Some(*capacity),
             Self::KazooSemaphore => semaphore::kazoo_limit(directory.znode),
             // It is not stored. It is only known while a lease is pending: then all others are taken.
             Self::CuratorSemaphore => {
@@ -183,46 +183,53 @@ impl HolderRule {
         }
     }
 
-    fn layout<'a>(&self, directory: &Directory<'a>) -> Option<Box<dyn Layout + 'a>> {
-        let of = |kind| MemberDirectory::of(directory, kind);
-        let line = |kinds: &[MemberKind], held, waits_for| {
-            let directories: Vec<_> = kinds.iter().filter_map(|kind| of(*kind)).collect();
+    fn contenders<'a>(&self, directory: &Directory<'a>) -> Option<Box<dyn Contenders + 'a>> {
+        let members_of = |kind| MemberDirectory::of(directory, kind);
+        let ordered = |kinds: &[MemberKind], max_holders, waits_for| {
+            let directories: Vec<_> = kinds.iter().filter_map(|kind| members_of(*kind)).collect();
             let is_empty = directories.is_empty();
-            let line = Line { directories, mode: None, held, state: MemberState::Holding, waits_for };
-            (!is_empty).then_some(line)
+            let ordered =
+                OrderedLock { directories, mode: None, max_holders, state: MemberState::Holding, waits_for };
+            (!is_empty).then_some(ordered)
         };
         Some(match *self {
             Self::First { members, mode } => {
-                Box::new(Line { mode: Some(mode), ..line(&[members], 1, WaitsFor::Predecessor)? })
+                Box::new(OrderedLock { mode: Some(mode), ..ordered(&[members], 1, WaitsFor::Predecessor)? })
             }
             Self::FirstOfSeveral => {
-                let line = line(&mixed_kinds(directory), 1, WaitsFor::Predecessor)?;
-                Box::new(Line { mode: Some(LockMode::Exclusive), ..line })
+                let ordered = ordered(&mixed_kinds(directory), 1, WaitsFor::Predecessor)?;
+                Box::new(OrderedLock { mode: Some(LockMode::Exclusive), ..ordered })
             }
-            Self::FirstFew { members, places } => {
-                let held = usize::try_from(places).unwrap_or(usize::MAX);
+            Self::FirstFew { members, capacity } => {
+                let max_holders = usize::try_from(capacity).unwrap_or(usize::MAX);
                 // Any holder that leaves makes room.
-                Box::new(line(&[members], held, WaitsFor::Znode(Some(directory.path.clone())))?)
+                Box::new(ordered(&[members], max_holders, WaitsFor::Znode(Some(directory.path.clone())))?)
             }
-            Self::All(members) => Box::new(line(&[members], usize::MAX, WaitsFor::Predecessor)?),
+            Self::All(members) => Box::new(ordered(&[members], usize::MAX, WaitsFor::Predecessor)?),
             Self::Group(members) => {
-                let line = line(&[members], usize::MAX, WaitsFor::Predecessor)?;
-                Box::new(Line { state: MemberState::Present, ..line })
+                let ordered = ordered(&[members], usize::MAX, WaitsFor::Predecessor)?;
+                Box::new(OrderedLock { state: MemberState::Present, ..ordered })
             }
             Self::Barrier(members) => {
                 let opener = members.companion_name()?;
-                let held = if directory.znode.child(opener).is_some() { usize::MAX } else { 0 };
-                Box::new(line(&[members], held, WaitsFor::Znode(directory.path.child(opener).ok()))?)
+                let max_holders = if directory.znode.child(opener).is_some() { usize::MAX } else { 0 };
+                Box::new(ordered(
+                    &[members],
+                    max_holders,
+                    WaitsFor::Znode(directory.path.child(opener).ok()),
+                )?)
             }
-            Self::ReadWrite { members, readers } => Box::new(ReadWrite { directory: of(members)?, readers }),
+            Self::ReadWrite { members, readers } => {
+                Box::new(ReadWrite { directory: members_of(members)?, readers })
+            }
             Self::KazooSemaphore => Box::new(Semaphore::kazoo(directory)),
             Self::CuratorSemaphore => Box::new(Semaphore::curator(directory)),
             Self::Znode { mode } => {
-                Box::new(Single(single_holder(directory.path.clone(), directory.znode, mode)))
+                Box::new(SingleZnode(single_holder(directory.path.clone(), directory.znode, mode)))
             }
             Self::Child { name, mode } => {
                 let (path, znode) = directory.child(name)?;
-                Box::new(Single(single_holder(path, znode, mode)))
+                Box::new(SingleZnode(single_holder(path, znode, mode)))
             }
         })
     }
@@ -251,9 +258,9 @@ pub(crate) fn describe_member(member: &Member) -> String {
 }
 
 /// A znode that is a lock by itself.
-struct Single(Member);
+struct SingleZnode(Member);
 
-impl Layout for Single {
+impl Contenders for SingleZnode {
     fn counts(&self) -> LockCounts {
         LockCounts { held_by: 1, ..LockCounts::default() }
     }

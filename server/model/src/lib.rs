@@ -21,7 +21,7 @@ mod watch_analysis;
 
 pub use catalog::Catalog;
 pub use history::History;
-pub use members::{Declarations, Declared, DeclaredError};
+pub use members::{DeclarationError, Declarations, DeclaredRecipe};
 pub use plan::{
     CheckedTree, Restoration, SavedZnode, TreeLimit, acl_tree, deletable_tree, is_item_away, is_item_free,
     plan, plan_following, plan_restore, plan_tree_part, unchecked_locks,

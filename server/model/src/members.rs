@@ -17,7 +17,7 @@ mod protobuf;
 pub(crate) mod sequence;
 
 pub(crate) use declared::invalid_regex;
-pub use declared::{Declarations, Declared, DeclaredError};
+pub use declared::{DeclarationError, Declarations, DeclaredRecipe};
 pub(crate) use directory::{
     Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberDirectory, MemberIndexes, single_holder,
 };
@@ -29,7 +29,7 @@ pub(crate) use names::{DEAD_LETTER_PREFIX, DELAY_QUEUE_TIMES, TASKFLOW_CLAIM_SUF
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct MemberIndex {
     /// The declaration of the directory. A declared directory has an index even if it is empty.
-    pub(crate) declared: Option<Arc<Declared>>,
+    pub(crate) declared: Option<Arc<DeclaredRecipe>>,
     /// Whether the servers' watches showed that each member watches its predecessor, like the contenders of a lock.
     pub(crate) watches_predecessors: bool,
     pub(crate) members: Vec<(MemberKind, Members)>,
@@ -52,7 +52,7 @@ pub(crate) struct Members {
 
 impl MemberIndex {
     /// The index of a directory. `None` if it has no members and is not declared.
-    pub(crate) fn of(directory: &Znode, declared: Option<&Arc<Declared>>) -> Option<Arc<Self>> {
+    pub(crate) fn of(directory: &Znode, declared: Option<&Arc<DeclaredRecipe>>) -> Option<Arc<Self>> {
         let mut index = Self { declared: declared.cloned(), ..Self::default() };
         for (name, child) in directory.child_map() {
             if let Some(child) = classify_child(declared.map(Arc::as_ref), name, child.znode()) {
@@ -87,20 +87,20 @@ impl MemberIndex {
     }
 
     fn members_mut(&mut self, kind: MemberKind) -> &mut Members {
-        let at = match self.members.binary_search_by_key(&kind, |(other, _)| *other) {
-            Ok(at) => at,
-            Err(at) => {
-                self.members.insert(at, (kind, Members::default()));
-                at
+        let index = match self.members.binary_search_by_key(&kind, |(other, _)| *other) {
+            Ok(index) => index,
+            Err(index) => {
+                self.members.insert(index, (kind, Members::default()));
+                index
             }
         };
-        &mut self.members[at].1
+        &mut self.members[index].1
     }
 }
 
 /// Classifies a child by the declaration of its directory, or else by its name.
 pub(crate) fn classify_child(
-    declared: Option<&Declared>,
+    declared: Option<&DeclaredRecipe>,
     name: &Name,
     znode: &Znode,
 ) -> Option<ClassifiedChild> {

@@ -50,9 +50,9 @@ pub struct SavedZnode {
     pub path: ZnodePath,
     pub czxid: Zxid,
     pub version: i32,
-    /// Of its data, in hexadecimal.
+    /// The hash of its data, in hexadecimal.
     pub sha256: String,
-    /// Of its data, in bytes.
+    /// The length of its data.
     pub size: u32,
     pub acl_version: i32,
     pub acl: Vec<AclEntry>,
@@ -123,7 +123,7 @@ fn nothing_kept() -> Refusal {
     Refusal::new(RefusalCode::NothingKept, "this action saved no znodes that could be restored")
 }
 
-/// A plan without its digest. The digest covers what is serialized.
+/// A plan without its digest. The digest covers the serialized fields.
 #[derive(Default, Serialize)]
 struct Draft {
     subject: ZnodePath,

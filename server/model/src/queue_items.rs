@@ -91,7 +91,8 @@ impl<'a> QueueItems<'a> {
         let stat = znode.stat();
         let taken_by = self.taken(name).and_then(|(_, session)| session);
         let declared = self.queue.recipe.declared.as_ref();
-        let is_numbered = self.queue.item_kind.is_numbered() && declared.is_none_or(|it| it.is_numbered);
+        let is_numbered =
+            self.queue.item_kind.is_numbered() && declared.is_none_or(|recipe| recipe.is_numbered);
         let data = item_data(self.queue.item_kind, visible.data());
         Some(Item {
             path: self.queue.items.child(name).ok()?,

@@ -24,7 +24,7 @@ mod release;
 mod systems;
 mod zookeeper;
 
-pub(crate) use detected::{Detected, DetectedLock, DetectedQueue, DetectedRecipe, OrphanedMark, TakenItems};
+pub(crate) use detected::{DetectedLock, DetectedQueue, DetectedRecipe, Detection, OrphanedMark, TakenItems};
 pub(crate) use release::{IdentityPin, ReleaseRule};
 pub(crate) use zookeeper::kind_by_name;
 
@@ -124,7 +124,7 @@ static RECIPES: &[&Recipe] = &[
 struct Recipe {
     /// The libraries and classes that create this layout.
     names: &'static [&'static str],
-    makes: Makes,
+    structure: Structure,
     /// `Likely` if other programs may create the same layout. Actions are then disabled.
     confidence: Confidence,
     /// The layout, as a sentence.
@@ -142,7 +142,7 @@ struct Recipe {
 }
 
 #[derive(Clone, Copy)]
-enum Makes {
+enum Structure {
     Lock(LockKind, HolderRule),
     Queue(QueueKind, QueueLayout),
 }
@@ -178,7 +178,7 @@ const DOUBLE_BARRIER: Recipe = Recipe {
 
 /// The defaults of elections in which the leader creates a single ephemeral znode.
 const LEADER_ZNODE: Recipe = Recipe {
-    makes: Makes::Lock(LockKind::Election, HolderRule::Znode { mode: LockMode::Candidate }),
+    structure: Structure::Lock(LockKind::Election, HolderRule::Znode { mode: LockMode::Candidate }),
     matches: |directory| directory.is_ephemeral(),
     ..Recipe::DEFAULT
 };
@@ -189,7 +189,7 @@ const LEADER_ZNODE: Recipe = Recipe {
 /// stays unchanged.
 const DEAD_LETTERS: Recipe = Recipe {
     names: &["zooscope.DeadLetters"],
-    makes: Makes::Queue(QueueKind::DeadLetter, QueueLayout::Children(MemberKind::DeadLetter)),
+    structure: Structure::Queue(QueueKind::DeadLetter, QueueLayout::Children(MemberKind::DeadLetter)),
     layout: "`letter-<8 digits>-<19 digits>` persistent, with `origin` below it: the dead letters of this console.",
     ..Recipe::DEFAULT
 };
@@ -197,7 +197,7 @@ const DEAD_LETTERS: Recipe = Recipe {
 impl Recipe {
     const DEFAULT: Self = Self {
         names: &[],
-        makes: Makes::Lock(LockKind::Mutex, HolderRule::KazooSemaphore),
+        structure: Structure::Lock(LockKind::Mutex, HolderRule::KazooSemaphore),
         confidence: Confidence::Certain,
         layout: "",
         hands_off: None,
@@ -208,17 +208,19 @@ impl Recipe {
         is_certain: |_| true,
     };
 
-    fn detect(&self, directory: &Directory<'_>) -> Option<Detected> {
-        let applies = match &self.makes {
-            Makes::Lock(_, rule) => rule.applies_to(directory),
-            Makes::Queue(_, layout) => layout.applies_to(directory),
+    fn detect(&self, directory: &Directory<'_>) -> Option<Detection> {
+        let applies = match &self.structure {
+            Structure::Lock(_, rule) => rule.applies_to(directory),
+            Structure::Queue(_, layout) => layout.applies_to(directory),
         };
         if !applies || !self.siblings.exist(directory) || !(self.matches)(directory) {
             return None;
         }
-        Some(match self.makes {
-            Makes::Lock(kind, rule) => Detected::Lock(DetectedLock::new(directory, self, kind, rule)),
-            Makes::Queue(kind, layout) => Detected::Queue(DetectedQueue::new(directory, self, kind, layout)?),
+        Some(match self.structure {
+            Structure::Lock(kind, rule) => Detection::Lock(DetectedLock::new(directory, self, kind, rule)),
+            Structure::Queue(kind, layout) => {
+                Detection::Queue(DetectedQueue::new(directory, self, kind, layout)?)
+            }
         })
     }
 
@@ -227,9 +229,9 @@ impl Recipe {
     }
 
     fn kind(&self) -> RecipeKind {
-        match self.makes {
-            Makes::Lock(kind, _) => RecipeKind::Lock(kind),
-            Makes::Queue(kind, _) => RecipeKind::Queue(kind),
+        match self.structure {
+            Structure::Lock(kind, _) => RecipeKind::Lock(kind),
+            Structure::Queue(kind, _) => RecipeKind::Queue(kind),
         }
     }
 }
@@ -275,12 +277,12 @@ pub(crate) fn lock_by_recipe(
 ) -> Option<DetectedLock> {
     if directory.declared().is_some_and(|declared| declared.recipe() == *names) {
         return match declared::detect(directory)? {
-            Detected::Lock(lock) => Some(lock),
-            Detected::Queue(_) => None,
+            Detection::Lock(lock) => Some(lock),
+            Detection::Queue(_) => None,
         };
     }
-    let named = RECIPES.iter().filter_map(|recipe| match recipe.makes {
-        Makes::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => Some((*recipe, kind, rule)),
+    let named = RECIPES.iter().filter_map(|recipe| match recipe.structure {
+        Structure::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => Some((*recipe, kind, rule)),
         _ => None,
     });
     // Variants of a recipe have the same names.
@@ -291,7 +293,7 @@ pub(crate) fn lock_by_recipe(
     Some(lock)
 }
 
-pub(crate) fn detect(directory: &Directory<'_>) -> Option<Detected> {
+pub(crate) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     if let Some(detected) = declared::detect(directory) {
         return Some(detected);
     }
@@ -330,8 +332,9 @@ const PARTS: [(&str, &str); 4] =
 
 /// The names of locks that are a single znode.
 static SINGLE_ZNODE_LOCKS: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    let single =
-        RECIPES.iter().filter(|recipe| matches!(recipe.makes, Makes::Lock(_, HolderRule::Znode { .. })));
+    let single = RECIPES
+        .iter()
+        .filter(|recipe| matches!(recipe.structure, Structure::Lock(_, HolderRule::Znode { .. })));
     single.flat_map(|recipe| recipe.directory).copied().collect()
 });
 
@@ -358,11 +361,11 @@ pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<
     let (Some(parent), name) = (directory.parent(), directory.name()) else { return };
     let other_part = PARTS.iter().find(|(part, _)| *part == name).map(|(_, other)| *other);
     let beside = RECIPES.iter().filter(|recipe| recipe.siblings.names().contains(&name));
-    let endings = LOCK_PATH_SUFFIXES.iter().chain([&INNER_LOCK_SUFFIX]);
+    let suffixes = LOCK_PATH_SUFFIXES.iter().chain([&INNER_LOCK_SUFFIX]);
     let inner_lock = format!("{name}{INNER_LOCK_SUFFIX}");
     let siblings = beside.flat_map(|recipe| recipe.directory).copied().chain(other_part);
     let siblings =
-        siblings.chain(endings.filter_map(|ending| name.strip_suffix(ending))).chain([&*inner_lock]);
+        siblings.chain(suffixes.filter_map(|suffix| name.strip_suffix(suffix))).chain([&*inner_lock]);
     found.extend(siblings.filter_map(|name| parent.child(name).ok()));
     found.extend(other_part.map(|_| parent));
 }

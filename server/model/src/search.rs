@@ -19,10 +19,9 @@ const MAX_EXCERPT_CHARS: usize = 200;
 pub struct SearchQuery {
     paths: Vec<PathPattern>,
     conditions: Vec<Condition>,
-    texts: Vec<Text>,
+    texts: Vec<TextTerm>,
 }
 
-/// Why a query is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("character {position}: {reason}")]
 pub struct SearchQueryError {
@@ -40,7 +39,7 @@ struct Condition {
 }
 
 #[derive(Debug, Clone)]
-struct Text {
+struct TextTerm {
     pattern: Regex,
     in_names: bool,
     in_data: bool,
@@ -207,7 +206,7 @@ impl SearchQuery {
             }
             error => invalid_regex(&error),
         })?;
-        self.texts.push(Text { pattern, in_names: key != "data", in_data: key != "name" });
+        self.texts.push(TextTerm { pattern, in_names: key != "data", in_data: key != "name" });
         Ok(())
     }
 
@@ -222,7 +221,7 @@ impl SearchQuery {
     }
 
     fn describe(&self, path: ZnodePath, stat: &Stat, data: Option<&[u8]>) -> SearchMatch {
-        let find = |is_searched: fn(&&Text) -> bool, bytes: &[u8], max_before| {
+        let find = |is_searched: fn(&&TextTerm) -> bool, bytes: &[u8], max_before| {
             let found = self.texts.iter().filter(is_searched).find_map(|text| text.pattern.find(bytes))?;
             Some(excerpt(bytes, &found, max_before))
         };
@@ -236,7 +235,7 @@ impl SearchQuery {
     }
 }
 
-impl Text {
+impl TextTerm {
     fn is_in_name(&self, name: &str) -> bool {
         self.in_names && self.pattern.is_match(name.as_bytes())
     }
@@ -296,7 +295,7 @@ fn parse_comparison(text: &str) -> Option<(Ordering, u64)> {
     Some((expected, digits.parse::<u64>().ok()?.checked_mul(unit)?))
 }
 
-/// Splits `/regex/ rest`. A slash in a regular expression is written `\/`, which tells it from a path.
+/// Splits `/regex/ rest`. A slash in a regular expression is written `\/`, which distinguishes it from a path.
 fn split_regex(text: &str) -> Option<(&str, &str)> {
     let body = text.strip_prefix('/')?;
     let mut is_escaped = false;

@@ -98,8 +98,8 @@ impl ClusterState {
         let (mut next, locks_changed) = if self.tree.is_same(&tree) {
             (self.successor(at), false)
         } else {
-            let is_first = Catalog::is_first(&self.tree, &tree);
-            let differences = if is_first { Vec::new() } else { diff(&self.tree, &tree) };
+            let is_first_scan = Catalog::is_first_scan(&self.tree, &tree);
+            let differences = if is_first_scan { Vec::new() } else { diff(&self.tree, &tree) };
             let update = self.catalog.updated(&self.tree, &tree, &differences);
             let is_lock =
                 |path| self.catalog.locks.contains_key(path) || update.catalog.locks.contains_key(path);

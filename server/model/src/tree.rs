@@ -37,12 +37,12 @@ pub struct Record {
 pub struct Znode {
     record: Record,
     /// `None` without children. Most znodes have none, so a separate allocation saves memory.
-    below: Option<Box<Below>>,
+    below: Option<Box<Descendants>>,
 }
 
 /// The children of a znode, with the number and size of all znodes below it.
 #[derive(Debug, Clone, Default)]
-struct Below {
+struct Descendants {
     children: OrdMap<Name, Child>,
     znodes: u64,
     bytes: u64,
@@ -144,7 +144,7 @@ impl Znode {
         self.record.bytes() + self.below.as_ref().map_or(0, |below| below.bytes)
     }
 
-    fn new(record: Record, below: Below) -> Self {
+    fn new(record: Record, below: Descendants) -> Self {
         Self { record, below: (!below.children.is_empty()).then(|| Box::new(below)) }
     }
 
@@ -166,16 +166,17 @@ impl Znode {
         let record = Record { data: Arc::from(&*self.record.data), ..self.record.clone() };
         let child =
             |(name, child): (&Name, &Child)| (Name::from(&**name), Child(Arc::new(child.0.repacked())));
-        let below = self.below.as_ref().map(|below| Box::new(Below::of(below.children.iter().map(child))));
+        let below =
+            self.below.as_ref().map(|below| Box::new(Descendants::of(below.children.iter().map(child))));
         Self { record, below }
     }
 }
 
-impl Below {
+impl Descendants {
     /// `children` are sorted by name.
     fn of(children: impl Iterator<Item = (Name, Child)>) -> Self {
         // A full node of the map is split in halves, and in ascending order nothing would ever fill the first one.
-        let (even, odd): (Vec<_>, Vec<_>) = children.enumerate().partition(|(at, _)| at % 2 == 0);
+        let (even, odd): (Vec<_>, Vec<_>) = children.enumerate().partition(|(index, _)| index % 2 == 0);
         let children: OrdMap<Name, Child> = even.into_iter().chain(odd).map(|(_, child)| child).collect();
         let sizes = children.values().map(Child::size);
         let (znodes, bytes) = sizes.fold((0, 0), |sum, size| (sum.0 + size.0, sum.1 + size.1));

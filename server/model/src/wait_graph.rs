@@ -2,7 +2,7 @@
 //!
 //! A session that waits for a lock waits for its holders: until all of them release it (a mutex, a writer behind readers), or any of them (a
 //! semaphore). The nodes are sessions and not contenders, because one thread of a process may hold what another one needs. A session that waits
-//! for itself is no deadlock, because it may have several threads.
+//! for itself is not a deadlock, because it may have several threads.
 //!
 //! The time is nearly linear in the number of waiters.
 
@@ -22,7 +22,7 @@ mod input;
 use deadlock::TrackedDeadlock;
 use input::{DeadlockLink, WaitInput};
 
-/// Since when each deadlock exists.
+/// When each deadlock began.
 pub(crate) type KnownDeadlocks = BTreeMap<Vec<DeadlockLink>, Timestamp>;
 
 #[derive(Debug, Default)]

@@ -120,12 +120,12 @@ impl WatchAnalysis {
         lock: &ZnodePath,
     ) -> impl Iterator<Item = (&ZnodePath, SilentWaiter)> {
         self.last_two(lock).into_iter().flat_map(|(latest, previous)| {
-            latest.silent_waiters.iter().filter_map(|(path, is)| {
-                let was = previous.silent_waiters.get(path)?;
-                let same =
-                    (was.czxid, &was.predecessor, &was.watched) == (is.czxid, &is.predecessor, &is.watched);
-                let deleted = was.deleted.intersection(&is.deleted).cloned().collect();
-                same.then(|| (path, SilentWaiter { deleted, ..is.clone() }))
+            latest.silent_waiters.iter().filter_map(|(path, new)| {
+                let old = previous.silent_waiters.get(path)?;
+                let same = (old.czxid, &old.predecessor, &old.watched)
+                    == (new.czxid, &new.predecessor, &new.watched);
+                let deleted = old.deleted.intersection(&new.deleted).cloned().collect();
+                same.then(|| (path, SilentWaiter { deleted, ..new.clone() }))
             })
         })
     }
@@ -218,11 +218,12 @@ impl<'a> WatchedLock<'a> {
 
     fn problems(&self, own_session: Option<SessionId>) -> WatchProblems {
         /// How long a client may take to set its watch.
-        const SETTLE_MS: u64 = 500;
+        const WATCH_DELAY_MS: u64 = 500;
         let DetectedLock { rule, recipe, counts, .. } = self.lock;
         let LockWatches { at, complete, .. } = self.watches;
         let mut problems = WatchProblems { complete: *complete, ..WatchProblems::default() };
-        problems.settled = counts.waiting_since.is_some_and(|first| first.millis_until(*at) >= SETTLE_MS);
+        problems.settled =
+            counts.waiting_since.is_some_and(|first| first.millis_until(*at) >= WATCH_DELAY_MS);
         if rule.has_queue() {
             problems.phantoms = self.find_phantoms(own_session);
         }

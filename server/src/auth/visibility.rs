@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use zooscope_model::views::{ChildPage, ListPosition, Statistics};
 use zooscope_model::{
-    Declared, DeclaredError, Record, Revision, SearchQuery, TreeRules, Znode, view_content, views,
+    DeclarationError, DeclaredRecipe, Record, Revision, SearchQuery, TreeRules, Znode, view_content, views,
 };
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::path_pattern::PatternProgress;
@@ -334,7 +334,7 @@ impl VisibleRevision {
     }
 
     /// The locks and queues that a declaration would recognise.
-    pub fn trial(&self, declared: Declared, toml: String) -> Result<RecipeTrial, DeclaredError> {
+    pub fn trial(&self, declared: DeclaredRecipe, toml: String) -> Result<RecipeTrial, DeclarationError> {
         views::trial(&self.revision, declared, toml)
     }
 

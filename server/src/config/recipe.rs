@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use zooscope_model::{Declarations, Declared, DeclaredError};
+use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
 
 use super::Error;
@@ -18,11 +18,11 @@ struct RecipeFile {
 pub(super) fn parse_recipes(tables: Vec<Declaration>) -> Result<Arc<Declarations>, Error> {
     let all = tables.into_iter().try_fold(Declarations::default(), |declarations, table| {
         let name = table.name.clone();
-        let invalid = |error: DeclaredError| match error.key() {
+        let invalid = |error: DeclarationError| match error.key() {
             "name" => Error::value("recipe.name", format!("`{name}`: {error}")),
             key => Error::value(format!("recipe.{name}.{key}"), error.to_string()),
         };
-        Declared::new(table).and_then(|declared| declarations.with(declared)).map_err(invalid)
+        DeclaredRecipe::new(table).and_then(|declared| declarations.with(declared)).map_err(invalid)
     })?;
     Ok(Arc::new(all))
 }

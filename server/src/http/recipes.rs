@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
-use zooscope_model::{Declared, DeclaredError, built_in_recipes};
+use zooscope_model::{DeclarationError, DeclaredRecipe, built_in_recipes};
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::{Declaration, RefusalCode};
@@ -44,9 +44,9 @@ pub(super) async fn try_out(
 }
 
 /// Returns the checked declaration, and its text for a configuration file.
-fn validate(declaration: Declaration) -> Result<(Declared, String), Problem> {
+fn validate(declaration: Declaration) -> Result<(DeclaredRecipe, String), Problem> {
     let toml = to_toml(vec![declaration.clone()]).map_err(|error| internal_error(&error))?;
-    Ok((Declared::new(declaration).map_err(bad_recipe)?, toml))
+    Ok((DeclaredRecipe::new(declaration).map_err(bad_recipe)?, toml))
 }
 
 /// Saves a declaration. It applies to all clusters, also after a restart.
@@ -95,7 +95,7 @@ async fn change(
         tokio::task::spawn_blocking(move || change(&own)).await.map_err(|error| internal_error(&error))?;
     app.audit.record_event_outcome(event, changed.as_ref().err().map(ToString::to_string)).await;
     changed.map_err(|error| match error {
-        ChangeError::Invalid(DeclaredError::NameTaken) => Problem::new(
+        ChangeError::Invalid(DeclarationError::NameTaken) => Problem::new(
             RefusalCode::RecipeExists,
             "a recipe with this name exists; change that one, or choose another name",
         ),
@@ -111,7 +111,7 @@ async fn change(
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
-fn bad_recipe(error: DeclaredError) -> Problem {
+fn bad_recipe(error: DeclarationError) -> Problem {
     Problem::new(RefusalCode::BadRecipe, format!("`{}`: {error}", error.key()))
 }
 

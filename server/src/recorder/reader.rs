@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use zooscope_model::{Declarations, Declared, Record, RecordedMoment, RecordedZnode};
+use zooscope_model::{Declarations, DeclaredRecipe, Record, RecordedMoment, RecordedZnode};
 use zooscope_protocol::history::ContenderEnd;
 use zooscope_protocol::{Declaration, Queue, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
@@ -122,7 +122,7 @@ fn read_common(file: &Connection, at: Timestamp) -> rusqlite::Result<RecordedMom
     let recipes: Vec<Declaration> =
         recipes.and_then(|recipes| serde_json::from_str(&recipes).ok()).unwrap_or_default();
     let declarations = recipes.into_iter().fold(Declarations::default(), |all, recipe| {
-        let declared = Declared::new(recipe).and_then(|declared| all.clone().with(declared));
+        let declared = DeclaredRecipe::new(recipe).and_then(|declared| all.clone().with(declared));
         declared.unwrap_or(all)
     });
     let mut clients = file.prepare("SELECT session, address FROM client")?;

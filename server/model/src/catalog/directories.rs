@@ -31,11 +31,11 @@ impl Directories {
         let touched: BTreeSet<ZnodePath> =
             paths.flat_map(|path| [Some(path.clone()), path.parent()]).flatten().collect();
         for path in &touched {
-            let is = after.get(path);
-            self.update_findings(path, is);
-            let (was, is) = (before.get(path).is_some_and(is_left_over), is.is_some_and(is_left_over));
-            if was != is {
-                self.update_left_over(path, is);
+            let new = after.get(path);
+            self.update_findings(path, new);
+            let (old, new) = (before.get(path).is_some_and(is_left_over), new.is_some_and(is_left_over));
+            if old != new {
+                self.update_left_over(path, new);
             }
         }
     }

@@ -6,7 +6,7 @@ use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 use super::count;
 use crate::tree::{Tree, Znode};
 
-/// The ephemeral znodes by session. A clone costs a few pointers.
+/// A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct EphemeralIndex {
     znodes: OrdSet<(SessionId, Timestamp, ZnodePath)>,
@@ -29,18 +29,17 @@ impl EphemeralIndex {
         }
     }
 
-    /// Updates the znode at a path.
     pub(super) fn update(&mut self, path: &ZnodePath, before: &Tree, after: &Tree) {
         let key = |znode: &Znode| (znode.stat().owner(), znode.stat().ctime);
-        let (was, is) = (before.get(path), after.get(path));
-        if was.map(key) == is.map(key) {
+        let (old, new) = (before.get(path), after.get(path));
+        if old.map(key) == new.map(key) {
             return;
         }
-        if let Some(was) = was {
-            self.remove(path, was);
+        if let Some(old) = old {
+            self.remove(path, old);
         }
-        if let Some(is) = is {
-            self.add(path, is);
+        if let Some(new) = new {
+            self.add(path, new);
         }
     }
 

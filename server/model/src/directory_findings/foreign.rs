@@ -9,7 +9,7 @@ use crate::members::{Directory, MemberKind, Members, Position};
 /// How a library treats foreign children.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Library {
-    /// Sorts all children by the text [`after`] one of these separators.
+    /// Sorts all children by the text after one of these separators.
     Curator(&'static [&'static str]),
     /// Fails if a child has no number.
     Go,
@@ -92,8 +92,10 @@ impl Library {
         let holder = first_contender(directory, kinds)?;
         let mut foreign = directory.foreign_names(kinds);
         match self {
-            Self::Curator(marks) => foreign.find(|name| after(name, marks) < after(&holder.name, marks)),
-            Self::ZooLock => foreign.find(|name| after(name, &["-"]) < after(&holder.name, &["-"])),
+            Self::Curator(separators) => {
+                foreign.find(|name| sort_key(name, separators) < sort_key(&holder.name, separators))
+            }
+            Self::ZooLock => foreign.find(|name| sort_key(name, &["-"]) < sort_key(&holder.name, &["-"])),
             Self::WriteLock => foreign.find(|name| {
                 let number = name.rsplit_once('-').and_then(|(_, number)| number.parse::<i32>().ok());
                 number.is_some_and(|number| number < holder.sequence)
@@ -133,6 +135,6 @@ fn first_contender<'a>(directory: &Directory<'a>, kinds: &[MemberKind]) -> Optio
 }
 
 /// The text after the last occurrence of the first separator that a name contains, or else the whole name.
-fn after<'a>(name: &'a str, marks: &[&str]) -> &'a str {
-    marks.iter().find_map(|mark| name.rsplit_once(mark)).map_or(name, |(_, rest)| rest)
+fn sort_key<'a>(name: &'a str, separators: &[&str]) -> &'a str {
+    separators.iter().find_map(|separator| name.rsplit_once(separator)).map_or(name, |(_, rest)| rest)
 }

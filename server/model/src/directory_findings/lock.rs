@@ -1,4 +1,4 @@
-//! Contenders of a lock that hinder each other or outlive their client.
+//! Contenders of a lock that block each other or outlive their client.
 
 use zooscope_protocol::{Finding, LockMode, Member, SessionId, Severity};
 
@@ -7,7 +7,6 @@ use super::lock_finding;
 use crate::holders::HolderRule;
 use crate::members::{Directory, MemberKind, Members, Position};
 
-/// The findings of a lock.
 pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Finding> {
     let mut found: Vec<Finding> = foreign_child(directory, rule).into_iter().collect();
     // The waiters of a kazoo semaphore are in another directory.
@@ -90,13 +89,16 @@ fn leaked_waiter(directory: &Directory<'_>, rule: &HolderRule, members: &Members
         let member = rule.member(directory, &directory.path.child(&position.name).ok()?);
         member.filter(|member| member.waits_for.is_some())
     };
-    // The names are compared first, because this runs at each change and twins are rare.
+    // The names are compared first, because this runs at each change and duplicates are rare.
     let mut own: Vec<(SessionId, &Position)> = Vec::new();
     for (session, position) in members.by_session.iter().take(MAX_SCANNED) {
         own.retain(|(before, _)| before == session);
         let object = kazoo_object(&position.name);
-        let twin = own.iter().find(|(_, twin)| object.is_some() && kazoo_object(&twin.name) == object);
-        if let Some((first, second)) = twin.and_then(|(_, twin)| waiter(twin).zip(waiter(position))) {
+        let duplicate =
+            own.iter().find(|(_, duplicate)| object.is_some() && kazoo_object(&duplicate.name) == object);
+        if let Some((first, second)) =
+            duplicate.and_then(|(_, duplicate)| waiter(duplicate).zip(waiter(position)))
+        {
             let sentence = format!(
                 "The client of session {session} created both {} and {} for one lock object, because a reply was lost. It knows only one \
                  of them. When the other one gets the lock, nobody releases it until the session ends. Restart that client.",

@@ -25,12 +25,12 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(severity) = severity else { continue };
         let holder = state.directory(path).and_then(|directory| lock.rule.holders(&directory, 1).pop());
         let Some(holder) = holder else { continue };
-        let who = describe_member(&holder);
+        let client = describe_member(&holder);
         let held = if tenure.seen {
-            format!("{who} has held this lock since {:#}", tenure.since)
+            format!("{client} has held this lock since {:#}", tenure.since)
         } else {
             // ZooKeeper stores when a contender queued, not when it acquired.
-            format!("{who} holds this lock and has been in its queue since {:#}", tenure.since)
+            format!("{client} holds this lock and has been in its queue since {:#}", tenure.since)
         };
         let (severity, remark) = election_remark(state, path, lock, severity);
         let sentence = format!("{held}. Other clients are waiting.{remark}");

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::{Finding, FindingSubject, Item, QueueKind, Severity, Stat, Timestamp, ZnodePath};
 
-use crate::directory_findings::{MAX_ANSWER_BYTES, list_bytes};
+use crate::directory_findings::{MAX_REPLY_BYTES, list_bytes};
 use crate::history::{QueueFlow, ReturningItem};
 use crate::members::MemberKind;
 use crate::queue_items::QueueItems;
@@ -24,9 +24,9 @@ fn queue_finding(
 
 /// Marks of consumers whose items do not exist. Curator deletes an item before its mark, so they are ignored for some seconds.
 pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
-    const CLEAN_UP_MS: u64 = 5_000;
+    const GRACE_PERIOD_MS: u64 = 5_000;
     for (path, orphans) in &state.history.orphans {
-        let old = orphans.iter().filter(|(_, since)| since.millis_until(state.at) >= CLEAN_UP_MS);
+        let old = orphans.iter().filter(|(_, since)| since.millis_until(state.at) >= GRACE_PERIOD_MS);
         let old: Vec<ZnodePath> = old.map(|(orphan, _)| orphan.path.clone()).collect();
         let Some(first) = old.first() else { continue };
         let (items, exist) = if old.len() == 1 { ("item is", "exists") } else { ("items are", "exist") };
@@ -41,7 +41,7 @@ pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 /// The queues with items that consumers should take.
-fn consumed(state: &ClusterState) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue, &QueueFlow)> {
+fn queues_with_work(state: &ClusterState) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue, &QueueFlow)> {
     let queues = state.catalog.queues.iter().filter(|(_, queue)| {
         // Dead letters are meant to stay. ClickHouse's log of DDL is read by every host and cleared later.
         queue.depth > 0
@@ -68,7 +68,7 @@ fn advice(queue: &DetectedQueue, advice: &'static str) -> (Severity, &'static st
 }
 
 pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
-    for (path, queue, flow) in consumed(state) {
+    for (path, queue, flow) in queues_with_work(state) {
         let since = flow.stalled_since.filter(|since| is_past_threshold(state, *since));
         let is_consumed = queue.taken_items.consumers > Some(0) || queue.taken_items.in_flight > Some(0);
         let Some(since) = since.filter(|_| !is_consumed) else { continue };
@@ -84,7 +84,7 @@ pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
-    for (path, queue, flow) in consumed(state) {
+    for (path, queue, flow) in queues_with_work(state) {
         let since = flow.head_passed_over().filter(|since| is_past_threshold(state, *since));
         let Some(since) = since else { continue };
         // An item that a consumer has taken leaves when it is done.
@@ -166,7 +166,7 @@ pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
 
 fn describe_returning(item: &ReturningItem) -> (Severity, String) {
     const ADVICE: &str = "Look at its data, and move it to the dead letters if it cannot be processed.";
-    let (name, times, since) = (&item.znode.1, rounded(item.times), item.since);
+    let (name, times, since) = (&item.znode.1, round_down(item.times), item.since);
     let Some(data) = &item.data else {
         let sentence = format!(
             "{name} keeps coming back: consumers have taken and returned it at least {times} times since {since:#}. {ADVICE}"
@@ -187,7 +187,7 @@ fn describe_returning(item: &ReturningItem) -> (Severity, String) {
 }
 
 /// Rounds down to 1, 2, 5, 10, 20, 50 and so on, so that the sentence rarely changes.
-fn rounded(times: u32) -> u32 {
+fn round_down(times: u32) -> u32 {
     let mut power = 1;
     while times / 10 >= power {
         power *= 10;
@@ -207,7 +207,7 @@ pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<
     let directory = state.tree.get(&queue.items)?;
     let bytes = list_bytes(directory);
     let item_bytes = bytes.checked_div(directory.child_count()).filter(|bytes| *bytes > 0)?;
-    let items_left = MAX_ANSWER_BYTES.checked_sub(bytes)? / item_bytes;
+    let items_left = MAX_REPLY_BYTES.checked_sub(bytes)? / item_bytes;
     let growth = flow.in_rate? - flow.out_rate?;
     if growth <= 0.0 {
         return None;
@@ -228,6 +228,6 @@ mod tests {
     #[test]
     fn counts_are_rounded_down() {
         let counts = [1, 2, 4, 5, 9, 10, 19, 20, 49, 50, 99, 100, 4_294_967_295];
-        assert_eq!(counts.map(rounded), [1, 2, 2, 5, 5, 10, 10, 20, 20, 50, 50, 100, 2_000_000_000]);
+        assert_eq!(counts.map(round_down), [1, 2, 2, 5, 5, 10, 10, 20, 20, 50, 50, 100, 2_000_000_000]);
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// `None` if what the waiter watches was deleted between the two reports.
+/// `None` if the watched znode was deleted between the two reports.
 fn describe_silent(lock: &WatchedLock<'_>, waiter: &Member, silent: &SilentWaiter) -> Option<Finding> {
     let is_later = |path: &&ZnodePath| lock.member(path).is_some_and(|member| waiter.order(&member).is_lt());
     let later = silent.watched.iter().find(is_later);
@@ -115,14 +115,15 @@ pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// Many sessions that watch one znode.
 pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
-    const MANY: usize = 20;
-    const TOO_MANY: usize = 100;
+    const INFO_WATCHERS: usize = 20;
+    const WARN_WATCHERS: usize = 100;
     for lock in state.watched_locks() {
         let most_watched = lock.watches.by_path.iter().max_by_key(|(_, sessions)| sessions.len());
-        let Some((path, sessions)) = most_watched.filter(|(_, sessions)| sessions.len() >= MANY) else {
+        let Some((path, sessions)) = most_watched.filter(|(_, sessions)| sessions.len() >= INFO_WATCHERS)
+        else {
             continue;
         };
-        let severity = if sessions.len() >= TOO_MANY { Severity::Warn } else { Severity::Info };
+        let severity = if sessions.len() >= WARN_WATCHERS { Severity::Warn } else { Severity::Info };
         let sentence = format!(
             "{} sessions watch {}. When it changes, all of them wake up and send requests at the same time, and almost all have to wait \
              again.",

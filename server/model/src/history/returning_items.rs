@@ -20,9 +20,9 @@ use crate::tree::{Name, Tree, Znode};
 pub(crate) struct ReturningItems {
     returned: OrdMap<ItemKey, Arc<ReturningItem>>,
     /// When data left the queue, by its hash.
-    left: OrdMap<u64, Timestamp>,
-    /// The entries of `left`, the oldest first.
-    order: imbl::Vector<(Timestamp, u64)>,
+    departures: OrdMap<u64, Timestamp>,
+    /// The entries of `departures`, the oldest first.
+    departure_order: imbl::Vector<(Timestamp, u64)>,
 }
 
 /// How a returning item is recognised.
@@ -46,7 +46,7 @@ pub(crate) struct ReturningItem {
     /// Its most recent znodes.
     znodes: VecDeque<ZnodeId>,
     pub(crate) times: u32,
-    /// How often it came back within [`QUICK_MS`].
+    /// How often it came back within [`QUICK_RETURN_MS`].
     quick_returns: u32,
     /// When it came back first.
     pub(crate) since: Timestamp,
@@ -59,13 +59,13 @@ pub(super) type ChangedNames<'a> = BTreeMap<ZnodePath, Vec<&'a str>>;
 /// An item is reported if it comes back as often as the threshold within this time.
 const WINDOW_MS: u64 = 600_000;
 /// A producer that repeats the same data waits longer than this after the item was taken.
-const QUICK_MS: u64 = 250;
+const QUICK_RETURN_MS: u64 = 250;
 /// Shorter data does not identify an item.
 const MIN_DATA_BYTES: usize = 3;
 /// Limits for each queue.
-const MAX_LEFT: usize = 1_000;
+const MAX_DEPARTURES: usize = 1_000;
 const MAX_RETURNED: usize = 100;
-const MAX_KNOWN: usize = 250;
+const MAX_ZNODES_PER_ITEM: usize = 250;
 
 impl ReturningItems {
     pub(super) fn update(
@@ -76,7 +76,7 @@ impl ReturningItems {
         at: Timestamp,
     ) {
         let names = |directory: &ZnodePath| changes.get(directory).into_iter().flatten().copied();
-        let (were, are) = (before.get(&queue.items), after.get(&queue.items));
+        let (old_items, new_items) = (before.get(&queue.items), after.get(&queue.items));
         let child = |directory: Option<&'_ Znode>, name: &str| {
             directory?.child(name).map(|znode| {
                 // The mirror truncates long data, so different items may look the same.
@@ -84,26 +84,26 @@ impl ReturningItems {
                 (id(name, znode), if is_whole { znode.record().data.clone() } else { Arc::default() })
             })
         };
-        let mut came = Vec::new();
+        let mut created = Vec::new();
         for name in names(&queue.items) {
-            let (was, is) = (child(were, name), child(are, name));
-            if was.as_ref().map(|(id, _)| id) == is.as_ref().map(|(id, _)| id) {
+            let (old, new) = (child(old_items, name), child(new_items, name));
+            if old.as_ref().map(|(id, _)| id) == new.as_ref().map(|(id, _)| id) {
                 continue;
             }
-            if let Some((id, data)) = was {
+            if let Some((id, data)) = old {
                 self.item_deleted(queue.item_kind, &id, &data, at);
             }
-            came.extend(is);
+            created.extend(new);
         }
-        for (id, data) in came {
+        for (id, data) in created {
             self.item_created(queue.item_kind, id, data, at);
         }
         let Some(taken) = &queue.taken else { return };
         let mark = |tree: &Tree, name: &str| Some(tree.get(taken)?.child(name)?.stat().czxid);
         for name in names(taken) {
-            let Some(was) = mark(before, name) else { continue };
-            if mark(after, name) != Some(was)
-                && let (Some((item, _)), Some((same, _))) = (child(were, name), child(are, name))
+            let Some(old) = mark(before, name) else { continue };
+            if mark(after, name) != Some(old)
+                && let (Some((item, _)), Some((same, _))) = (child(old_items, name), child(new_items, name))
                 && item == same
             {
                 self.item_returned(ItemKey::Znode(item.clone()), item, None, (at, true));
@@ -112,12 +112,12 @@ impl ReturningItems {
     }
 
     pub(super) fn has_old(&self, now: Timestamp) -> bool {
-        self.order.front().is_some_and(|(at, _)| is_old(*at, now))
+        self.departure_order.front().is_some_and(|(at, _)| is_old(*at, now))
             || self.returned.values().any(|item| is_old(item.last, now))
     }
 
     pub(super) fn forget_old(&mut self, now: Timestamp) {
-        while self.order.front().is_some_and(|(at, _)| is_old(*at, now)) {
+        while self.departure_order.front().is_some_and(|(at, _)| is_old(*at, now)) {
             self.forget_first();
         }
         let returned = self.returned.iter().filter(|(_, item)| !is_old(item.last, now));
@@ -125,10 +125,10 @@ impl ReturningItems {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.returned.is_empty() && self.left.is_empty()
+        self.returned.is_empty() && self.departures.is_empty()
     }
 
-    /// The items that came back at least so many times, and still do.
+    /// The items that came back at least `times` times, and still do.
     pub(crate) fn returning(&self, times: u32, now: Timestamp) -> impl Iterator<Item = &ReturningItem> {
         self.returned.values().map(Arc::as_ref).filter(move |item| item.is_returning(times, now))
     }
@@ -153,9 +153,9 @@ impl ReturningItems {
             // There were two at the same time, so they are different items with the same data.
             self.returned.remove(&key);
         }
-        self.left.insert(hash, at);
-        self.order.push_back((at, hash));
-        if self.order.len() > MAX_LEFT {
+        self.departures.insert(hash, at);
+        self.departure_order.push_back((at, hash));
+        if self.departure_order.len() > MAX_DEPARTURES {
             self.forget_first();
         }
     }
@@ -166,12 +166,12 @@ impl ReturningItems {
         let away = match self.returned.get(&key) {
             Some(item) if item.data.as_deref() != Some(&*data) => None,
             Some(item) => item.away_since,
-            None => self.left.remove(&hash),
+            None => self.departures.remove(&hash),
         };
         match away {
             Some(away) => {
-                let quick = away.millis_until(at) <= QUICK_MS;
-                self.item_returned(key, id, Some(data), (at, quick));
+                let is_quick = away.millis_until(at) <= QUICK_RETURN_MS;
+                self.item_returned(key, id, Some(data), (at, is_quick));
             }
             None => drop(self.returned.remove(&key)),
         }
@@ -182,7 +182,7 @@ impl ReturningItems {
         key: ItemKey,
         znode: ZnodeId,
         data: Option<Arc<[u8]>>,
-        (at, quick): (Timestamp, bool),
+        (at, is_quick): (Timestamp, bool),
     ) {
         let mut item = match self.returned.get(&key) {
             Some(item) => ReturningItem::clone(item),
@@ -190,11 +190,11 @@ impl ReturningItems {
             None => ReturningItem { data, since: at, ..ReturningItem::default() },
         };
         item.times = item.times.saturating_add(1);
-        item.quick_returns = item.quick_returns.saturating_add(u32::from(quick));
+        item.quick_returns = item.quick_returns.saturating_add(u32::from(is_quick));
         (item.znode, item.away_since, item.last) = (znode.clone(), None, at);
         if item.data.is_some() {
             item.znodes.push_back(znode);
-            if item.znodes.len() > MAX_KNOWN {
+            if item.znodes.len() > MAX_ZNODES_PER_ITEM {
                 item.znodes.pop_front();
             }
         }
@@ -202,9 +202,9 @@ impl ReturningItems {
     }
 
     fn forget_first(&mut self) {
-        let Some((at, hash)) = self.order.pop_front() else { return };
-        if self.left.get(&hash) == Some(&at) {
-            self.left.remove(&hash);
+        let Some((at, hash)) = self.departure_order.pop_front() else { return };
+        if self.departures.get(&hash) == Some(&at) {
+            self.departures.remove(&hash);
         }
     }
 }
@@ -216,12 +216,12 @@ impl ReturningItem {
     }
 
     fn is_returning(&self, times: u32, now: Timestamp) -> bool {
-        let took = self.since.millis_until(self.last);
-        let often = u64::from(self.times) * WINDOW_MS >= u64::from(times) * took;
+        let period = self.since.millis_until(self.last);
+        let is_frequent = u64::from(self.times) * WINDOW_MS >= u64::from(times) * period;
         // An item that is away for much longer than before was processed or moved.
-        let longest = (took / u64::from(self.times.max(1)) * 3 + 5_000).min(WINDOW_MS);
-        let still = self.away_since.is_none_or(|away| away.millis_until(now) <= longest);
-        self.times >= times && often && still && self.last.millis_until(now) <= WINDOW_MS
+        let max_absence = (period / u64::from(self.times.max(1)) * 3 + 5_000).min(WINDOW_MS);
+        let is_recent = self.away_since.is_none_or(|away| away.millis_until(now) <= max_absence);
+        self.times >= times && is_frequent && is_recent && self.last.millis_until(now) <= WINDOW_MS
     }
 }
 

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
 
-use super::{Layout, LockCounts, ReaderRule};
+use super::{Contenders, LockCounts, ReaderRule};
 use crate::members::{MemberDirectory, Position};
 use crate::saturating_u32;
 
@@ -56,7 +56,7 @@ impl<'a> ReadWrite<'a> {
     }
 }
 
-impl Layout for ReadWrite<'_> {
+impl Contenders for ReadWrite<'_> {
     fn counts(&self) -> LockCounts {
         let held = match self.holding_writer() {
             Some(_) => 1 + self.downgraded().len(),

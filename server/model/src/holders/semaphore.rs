@@ -2,7 +2,7 @@
 
 use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
 
-use super::{Layout, LockCounts};
+use super::{Contenders, LockCounts};
 use crate::members::{Directory, INNER_LOCK_SUFFIX, MemberDirectory, MemberKind, Position};
 use crate::saturating_u32;
 use crate::tree::Znode;
@@ -75,7 +75,7 @@ impl<'a> Semaphore<'a> {
     }
 }
 
-impl Layout for Semaphore<'_> {
+impl Contenders for Semaphore<'_> {
     fn counts(&self) -> LockCounts {
         let leases = self.leases.as_ref().map_or(0, |leases| leases.members.len());
         let queued = self.queue.as_ref().map_or(0, |queue| queue.members.len());

@@ -17,8 +17,8 @@ use super::identity::{as_text, displayable};
 use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, sequence};
 use crate::tree::{Name, Tree, Znode};
 
-/// A valid declaration.
-pub struct Declared {
+/// A validated declaration with its compiled patterns.
+pub struct DeclaredRecipe {
     declaration: Declaration,
     path: PathPattern,
     members: Regex,
@@ -29,20 +29,19 @@ pub struct Declared {
 
 /// The declarations in their order: the first one whose pattern matches a directory applies.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Declarations(Vec<Arc<Declared>>);
+pub struct Declarations(Vec<Arc<DeclaredRecipe>>);
 
-/// Why a declaration is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum DeclaredError {
+pub enum DeclarationError {
     #[error("a recipe with this name already exists; choose another name")]
     NameTaken,
-    #[error("{why}")]
-    Invalid { key: &'static str, why: String },
+    #[error("{reason}")]
+    Invalid { key: &'static str, reason: String },
 }
 
-impl DeclaredError {
-    fn invalid(key: &'static str, why: impl Into<String>) -> Self {
-        Self::Invalid { key, why: why.into() }
+impl DeclarationError {
+    fn invalid(key: &'static str, reason: impl Into<String>) -> Self {
+        Self::Invalid { key, reason: reason.into() }
     }
 
     /// The configuration key that is invalid.
@@ -54,15 +53,15 @@ impl DeclaredError {
     }
 }
 
-impl Declared {
-    pub fn new(declaration: Declaration) -> Result<Self, DeclaredError> {
+impl DeclaredRecipe {
+    pub fn new(declaration: Declaration) -> Result<Self, DeclarationError> {
         let Declaration { name, kind, capacity, identity, .. } = &declaration;
-        let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-        if !(1..=64).contains(&name.len()) || !name.chars().all(fits) {
-            return Err(DeclaredError::invalid("name", "use 1 to 64 letters, digits, '-', '_' and '.'"));
+        let is_name_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+        if !(1..=64).contains(&name.len()) || !name.chars().all(is_name_char) {
+            return Err(DeclarationError::invalid("name", "use 1 to 64 letters, digits, '-', '_' and '.'"));
         }
         let path = PathPattern::parse(&declaration.path)
-            .map_err(|error| DeclaredError::invalid("path", error.to_string()))?;
+            .map_err(|error| DeclarationError::invalid("path", error.to_string()))?;
         regex("members", &declaration.members)?;
         let members = regex("members", &format!("^(?:{})$", declaration.members))?;
         let readers = declaration.readers.as_deref().map(|text| regex("readers", text)).transpose()?;
@@ -99,7 +98,7 @@ impl Declared {
                 "only a read_write lock has readers; remove this key, or change the kind",
             ),
             (
-                is_semaphore && !capacity.is_some_and(|places| (1..=1_000).contains(&places)),
+                is_semaphore && !capacity.is_some_and(|capacity| (1..=1_000).contains(&capacity)),
                 "capacity",
                 "required for a semaphore: the maximum number of holders, from 1 to 1000",
             ),
@@ -115,7 +114,7 @@ impl Declared {
             ),
         ];
         match problems.into_iter().find(|(is_wrong, ..)| *is_wrong) {
-            Some((_, key, why)) => Err(DeclaredError::invalid(key, why)),
+            Some((_, key, reason)) => Err(DeclarationError::invalid(key, reason)),
             None => Ok(Self { declaration, path, members, readers, is_numbered }),
         }
     }
@@ -197,13 +196,13 @@ impl Declarations {
     const MAX_DECLARATIONS: usize = 100;
 
     /// Adds a declaration. Errors: its name is taken, or there are too many.
-    pub fn with(mut self, declared: Declared) -> Result<Self, DeclaredError> {
+    pub fn with(mut self, declared: DeclaredRecipe) -> Result<Self, DeclarationError> {
         if self.0.iter().any(|known| known.declaration.name == declared.declaration.name) {
-            return Err(DeclaredError::NameTaken);
+            return Err(DeclarationError::NameTaken);
         }
         if self.0.len() >= Self::MAX_DECLARATIONS {
-            let why = format!("there can be at most {} declared recipes", Self::MAX_DECLARATIONS);
-            return Err(DeclaredError::invalid("name", why));
+            let reason = format!("there can be at most {} declared recipes", Self::MAX_DECLARATIONS);
+            return Err(DeclarationError::invalid("name", reason));
         }
         self.0.push(Arc::new(declared));
         Ok(self)
@@ -219,10 +218,10 @@ impl Declarations {
 
     /// The declaration of a directory. The members of a declared directory are never declared themselves, even if a pattern with `**`
     /// matches them: otherwise each item of a queue would be an empty queue.
-    pub(crate) fn of(&self, path: &ZnodePath) -> Option<&Arc<Declared>> {
+    pub(crate) fn of(&self, path: &ZnodePath) -> Option<&Arc<DeclaredRecipe>> {
         let found = self.0.iter().find(|declared| declared.path.matches(path))?;
         let is_member = path.parent().is_some_and(|parent| {
-            let is_name = |declared: &Arc<Declared>| declared.members.is_match(path.name());
+            let is_name = |declared: &Arc<DeclaredRecipe>| declared.members.is_match(path.name());
             self.0.iter().any(|declared| declared.path.matches(&parent) && is_name(declared))
         });
         (!is_member).then_some(found)
@@ -255,7 +254,7 @@ impl Declarations {
     }
 }
 
-fn regex(key: &'static str, text: &str) -> Result<Regex, DeclaredError> {
+fn regex(key: &'static str, text: &str) -> Result<Regex, DeclarationError> {
     const MAX_CHARS: usize = 512;
     /// The maximum size of a compiled regular expression.
     const MAX_BYTES: usize = 1 << 20;
@@ -263,31 +262,31 @@ fn regex(key: &'static str, text: &str) -> Result<Regex, DeclaredError> {
         "the regular expression is too large; use at most {MAX_CHARS} characters and smaller repetitions"
     );
     if text.chars().count() > MAX_CHARS + "^(?:)$".len() {
-        return Err(DeclaredError::invalid(key, too_large));
+        return Err(DeclarationError::invalid(key, too_large));
     }
     RegexBuilder::new(text).size_limit(MAX_BYTES).build().map_err(|error| match error {
-        regex::Error::CompiledTooBig(_) => DeclaredError::invalid(key, too_large),
-        error => DeclaredError::invalid(key, invalid_regex(&error)),
+        regex::Error::CompiledTooBig(_) => DeclarationError::invalid(key, too_large),
+        error => DeclarationError::invalid(key, invalid_regex(&error)),
     })
 }
 
 /// The message has several lines with an arrow; the last one says what is wrong.
 pub(crate) fn invalid_regex(error: &regex::Error) -> String {
     let text = error.to_string();
-    let why = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
-    format!("the regular expression is invalid: {why}")
+    let reason = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
+    format!("the regular expression is invalid: {reason}")
 }
 
 /// All other fields are derived from the declaration.
-impl PartialEq for Declared {
+impl PartialEq for DeclaredRecipe {
     fn eq(&self, other: &Self) -> bool {
         self.declaration == other.declaration
     }
 }
 
-impl Eq for Declared {}
+impl Eq for DeclaredRecipe {}
 
-impl fmt::Debug for Declared {
+impl fmt::Debug for DeclaredRecipe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.declaration, f)
     }

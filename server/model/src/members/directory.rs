@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
 
 use super::identity::decode_identity;
-use super::{ClassifiedChild, Declared, MemberIndex, MemberKind, Members, Position, classify_child};
+use super::{ClassifiedChild, DeclaredRecipe, MemberIndex, MemberKind, Members, Position, classify_child};
 use crate::tree::{Name, Tree, Znode};
 
 /// The member indexes of all directories that have one.
@@ -35,7 +35,7 @@ impl<'a> Directory<'a> {
         Some(Self { tree, member_indexes, path, znode, member_index })
     }
 
-    pub(crate) fn declared(&self) -> Option<&'a Arc<Declared>> {
+    pub(crate) fn declared(&self) -> Option<&'a Arc<DeclaredRecipe>> {
         self.member_index?.declared.as_ref()
     }
 
@@ -90,7 +90,7 @@ impl<'a> Directory<'a> {
 
     /// The number of children that the recipe creates beside the members.
     fn companions(&self, kind: MemberKind) -> usize {
-        let marks = kind.marker_kind().and_then(|marks| self.members(marks)).map_or(0, Members::len);
+        let marks = kind.mark_kind().and_then(|marks| self.members(marks)).map_or(0, Members::len);
         let companion = kind.companion_name().and_then(|name| self.znode.child(name));
         marks + usize::from(companion.is_some_and(|znode| kind.is_companion(znode)))
     }
@@ -113,7 +113,7 @@ impl<'a> Directory<'a> {
         let is_foreign = move |name: &Name, znode: &Znode| {
             let is_companion = own.iter().any(|kind| kind.companion_name() == Some(&**name));
             let child = classify_child(declared.map(Arc::as_ref), name, znode).map(|child| child.kind);
-            let is_mark = child.is_some() && own.iter().any(|kind| kind.marker_kind() == child);
+            let is_mark = child.is_some() && own.iter().any(|kind| kind.mark_kind() == child);
             !is_companion && !is_mark && child.is_none_or(|child| !own.contains(&child))
         };
         let children = self.znode.child_map();
@@ -134,8 +134,8 @@ impl<'a> Directory<'a> {
     /// The path under which the consumers of a queue lock items: a sibling with the queue's name and a usual suffix, which contains only
     /// locks of items.
     pub(crate) fn lock_path(&self) -> Option<ZnodePath> {
-        LOCK_PATH_SUFFIXES.iter().find_map(|ending| {
-            let (path, znode) = self.sibling(&format!("{}{ending}", self.path.name()))?;
+        LOCK_PATH_SUFFIXES.iter().find_map(|suffix| {
+            let (path, znode) = self.sibling(&format!("{}{suffix}", self.path.name()))?;
             let locks =
                 self.member_indexes.get(&path).and_then(|all| all.members(MemberKind::CuratorItemLock));
             let only_locks = locks.map_or(0, Members::len) == znode.child_count();

@@ -7,104 +7,104 @@ use crate::tree::{Name, Znode};
 /// The naming scheme of the members of a recipe. Ephemeral unless it says otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum MemberKind {
-    /// `<32 hex>__lock__<seq>` and `<32 hex>__rlock__<seq>`, of kazoo.
+    /// `<32 hex>__lock__<seq>` and `<32 hex>__rlock__<seq>`, used by kazoo.
     KazooLock,
     /// `<32 hex>`: kazoo semaphore leases and double barriers.
     KazooLease,
-    /// `entry-<3 digits>-<seq>`, persistent, of kazoo's queues.
+    /// `entry-<3 digits>-<seq>`, persistent, used by kazoo's queues.
     KazooEntry,
     /// The same name, where a consumer has taken the entry.
     KazooTaken,
-    /// `_c_<uuid>-lock-<seq>`, of Curator.
+    /// `_c_<uuid>-lock-<seq>`, used by Curator.
     CuratorLock,
-    /// `_c_<uuid>-__READ__<seq>` and `_c_<uuid>-__WRIT__<seq>`, of Curator.
+    /// `_c_<uuid>-__READ__<seq>` and `_c_<uuid>-__WRIT__<seq>`, used by Curator.
     CuratorReadWrite,
-    /// `_c_<uuid>-latch-<seq>`, of Curator.
+    /// `_c_<uuid>-latch-<seq>`, used by Curator.
     CuratorLatch,
-    /// `_c_<uuid>-lease-<seq>`, of Curator.
+    /// `_c_<uuid>-lease-<seq>`, used by Curator.
     CuratorLease,
-    /// `queue-<seq>` with or without an id, a time or a priority, persistent and framed, of Curator.
+    /// `queue-<seq>` with or without an id, a time or a priority, persistent and framed, used by Curator.
     CuratorItem,
     /// `queue-<seq><seq>` and longer, persistent and framed: a Curator consumer returned an item, and its old name became the prefix of the
     /// new one.
     CuratorGrown,
     /// The name of an item in a queue's lock path.
     CuratorItemLock,
-    /// `qn-<seq>`, persistent, of Curator and of ZooKeeper's own recipes.
+    /// `qn-<seq>`, persistent, used by Curator and ZooKeeper's own recipes.
     SimpleItem,
-    /// `qnr-<seq>`, of Solr: the answer to a request.
-    SolrAnswer,
-    /// `_c_<32 hex>-lock-<seq>`, of go-zookeeper.
+    /// `qnr-<seq>`, used by Solr: the response to a request.
+    SolrResponse,
+    /// `_c_<32 hex>-lock-<seq>`, used by go-zookeeper.
     GoLock,
-    /// `x-<session in decimal>-<seq>`, with the data `12 34`, of ZooKeeper's Java recipes.
+    /// `x-<session in decimal>-<seq>`, with the data `12 34`, used by ZooKeeper's Java recipes.
     ApacheLock,
-    /// `n_<seq>`, of ZooKeeper's Java recipes.
+    /// `n_<seq>`, used by ZooKeeper's Java recipes.
     ApacheCandidate,
-    /// `x-<session in hex>-<seq>`, of ZooKeeper's C recipes.
+    /// `x-<session in hex>-<seq>`, used by ZooKeeper's C recipes.
     NativeLock,
-    /// `n-<seq>`, `lock-<seq>` and `<anything>-lock-<seq>`, of zookeeper-client (Rust) among others.
+    /// `n-<seq>`, `lock-<seq>` and `<anything>-lock-<seq>`, used by zookeeper-client (Rust) among others.
     ClientLock,
-    /// `<32 hex>__party__`, of kazoo.
+    /// `<32 hex>__party__`, used by kazoo.
     KazooParty,
-    /// `<32 hex>-<identifier>`, with the identifier as its data, of kazoo.
+    /// `<32 hex>-<identifier>`, with the identifier as its data, used by kazoo.
     KazooShallow,
     /// `<uuid>`: a member of a Curator double barrier.
     CuratorParticipant,
-    /// `lock-<32 hex>-<seq>`, of aiozk.
+    /// `lock-<32 hex>-<seq>`, used by aiozk.
     AiozkLock,
-    /// `read-<32 hex>-<seq>` and `write-<32 hex>-<seq>`, of aiozk.
+    /// `read-<32 hex>-<seq>` and `write-<32 hex>-<seq>`, used by aiozk.
     AiozkReadWrite,
-    /// `candidate-<32 hex>-<seq>`, of aiozk.
+    /// `candidate-<32 hex>-<seq>`, used by aiozk.
     AiozkCandidate,
-    /// `lease-<32 hex>-<seq>`, of aiozk.
+    /// `lease-<32 hex>-<seq>`, used by aiozk.
     AiozkLease,
-    /// `worker-<32 hex>-<seq>`, of aiozk's double barrier.
+    /// `worker-<32 hex>-<seq>`, used by aiozk's double barrier.
     AiozkWorker,
-    /// `<any other label>-<32 hex>-<seq>`, of aiozk's party.
+    /// `<any other label>-<32 hex>-<seq>`, used by aiozk's party.
     AiozkMember,
-    /// `latch-<id>-<seq>`, of the `zookeeper` crate.
+    /// `latch-<id>-<seq>`, used by the `zookeeper` crate.
     CrateLatch,
-    /// `ex<seq>` and `sh<seq>`, of zk (Ruby).
+    /// `ex<seq>` and `sh<seq>`, used by zk (Ruby).
     RubyLock,
-    /// `sem<seq>`, of zk (Ruby).
+    /// `sem<seq>`, used by zk (Ruby).
     RubySemaphore,
-    /// `ballot<seq>`, of zk (Ruby).
+    /// `ballot<seq>`, used by zk (Ruby).
     RubyBallot,
-    /// `message<seq>`, persistent, of zk (Ruby).
+    /// `message<seq>`, persistent, used by zk (Ruby).
     RubyMessage,
-    /// `<session in decimal>-<node>-n_<seq>`, of Solr.
+    /// `<session in decimal>-<node>-n_<seq>`, used by Solr.
     SolrCandidate,
-    /// `queue-<seq>`, persistent, whose data begins with a format version, of ClickHouse.
+    /// `queue-<seq>`, persistent, whose data begins with a format version, used by ClickHouse.
     ClickhouseEntry,
-    /// `query-<seq>`, persistent, whose data begins with a version, of ClickHouse.
+    /// `query-<seq>`, persistent, whose data begins with a version, used by ClickHouse.
     ClickhouseQuery,
-    /// `leader_election-<seq>`, of ClickHouse.
+    /// `leader_election-<seq>`, used by ClickHouse.
     ClickhouseCandidate,
-    /// `LOCK-SHARED-<seq>` and the like, of Hive.
+    /// `LOCK-SHARED-<seq>` and the like, used by Hive.
     HiveLock,
-    /// `read-<seq>` and `write-<seq>`, of HBase and of the lock in ZooKeeper's documentation.
+    /// `read-<seq>` and `write-<seq>`, used by HBase and the lock in ZooKeeper's documentation.
     SharedLock,
-    /// `info_<seq>` and `json.info_<seq>`, of Mesos.
+    /// `info_<seq>` and `json.info_<seq>`, used by Mesos.
     MesosMaster,
-    /// `V_<seq>`, of BookKeeper.
+    /// `V_<seq>`, used by BookKeeper.
     BookkeeperVote,
-    /// `urL<id of a ledger>`, of BookKeeper.
+    /// `urL<id of a ledger>`, used by BookKeeper.
     LedgerLock,
-    /// `zlock#<uuid>#<seq>`, of Accumulo.
+    /// `zlock#<uuid>#<seq>`, used by Accumulo.
     AccumuloLock,
-    /// `<uuid>_<seq>`, of the `zookeeper-async` crate.
+    /// `<uuid>_<seq>`, used by the `zookeeper-async` crate.
     UuidLock,
-    /// `job<seq>`, persistent, with JSON that has a `uuid`, of TaskFlow.
+    /// `job<seq>`, persistent, with JSON that has a `uuid`, used by TaskFlow.
     TaskflowJob,
-    /// `job<seq>.lock`, of TaskFlow: a worker has claimed the job.
+    /// `job<seq>.lock`, used by TaskFlow: a worker has claimed the job.
     TaskflowClaim,
-    /// `<seq>` alone, ephemeral, of Vitess among others.
+    /// `<seq>` alone, ephemeral, used by Vitess among others.
     BareLock,
     /// Any other name with a number.
     Sequential,
     /// Any other name without a number.
     Ephemeral,
-    /// `letter-<8 digits of a hash>-<the item's czxid, 19 digits>`, persistent, of this console.
+    /// `letter-<8 digits of a hash>-<the item's czxid, 19 digits>`, persistent, created by this console.
     DeadLetter,
     /// Contenders of a declared recipe.
     DeclaredMember,
@@ -157,7 +157,7 @@ impl MemberKind {
                 | Self::CuratorGrown
                 | Self::CuratorItemLock
                 | Self::SimpleItem
-                | Self::SolrAnswer
+                | Self::SolrResponse
                 | Self::RubyMessage
                 | Self::ClickhouseEntry
                 | Self::ClickhouseQuery
@@ -222,10 +222,10 @@ impl MemberKind {
         znode.stat().owner().is_some() == (self == Self::RubyBallot)
     }
 
-    /// The kind of the markers that a recipe creates beside its items while they are processed.
-    pub(crate) fn marker_kind(self) -> Option<Self> {
+    /// The kind of the marks that a recipe creates beside its items while they are processed.
+    pub(crate) fn mark_kind(self) -> Option<Self> {
         match self {
-            Self::SimpleItem => Some(Self::SolrAnswer),
+            Self::SimpleItem => Some(Self::SolrResponse),
             Self::TaskflowJob => Some(Self::TaskflowClaim),
             _ => None,
         }

@@ -6,7 +6,7 @@ use super::sequence;
 use super::{ClassifiedChild, ItemNameShape, MemberKind, Position};
 use crate::tree::{Name, Znode};
 
-/// The ending of the znode that claims a job of TaskFlow, after the name of the job.
+/// The suffix of the znode that claims a job of TaskFlow, after the name of the job.
 pub(crate) const TASKFLOW_CLAIM_SUFFIX: &str = ".lock";
 
 /// A number in this range is the time of an item in a delay queue, not an id: the years 2001 to 2100, in milliseconds.
@@ -137,8 +137,8 @@ impl NamedZnode<'_> {
 
     fn dead_letter(&self) -> Option<ClassifiedChild> {
         let (hash, czxid) = self.name.strip_prefix(DEAD_LETTER_PREFIX)?.split_once('-')?;
-        let fits = hash.len() == 8 && is_hex(hash) && czxid.len() == 19 && self.session.is_none();
-        let czxid = parse_digits(czxid).filter(|_| fits)?;
+        let is_valid = hash.len() == 8 && is_hex(hash) && czxid.len() == 19 && self.session.is_none();
+        let czxid = parse_digits(czxid).filter(|_| is_valid)?;
         Some(self.member(MemberKind::DeadLetter, LockMode::Exclusive, czxid, 0))
     }
 
@@ -149,7 +149,7 @@ impl NamedZnode<'_> {
             return Some(item(MemberKind::SimpleItem, 0, number));
         }
         if let Some(number) = self.name.strip_prefix("qnr-") {
-            return Some(item(MemberKind::SolrAnswer, 0, sequence::parse(number)?));
+            return Some(item(MemberKind::SolrResponse, 0, sequence::parse(number)?));
         }
         let rest = self.name.strip_prefix("queue-")?;
         let data = self.znode.data();
@@ -179,7 +179,7 @@ impl NamedZnode<'_> {
         let (label, number) = sequence::split(self.name)?;
         if let Some((_, lifetime, kind, mode)) = KNOWN_PREFIXES.iter().find(|(prefix, ..)| *prefix == label) {
             let data = self.znode.data();
-            let fits = match lifetime {
+            let is_valid = match lifetime {
                 Lifetime::Ephemeral => self.session.is_some(),
                 Lifetime::Persistent => self.session.is_none(),
                 Lifetime::Any => true,
@@ -190,7 +190,7 @@ impl NamedZnode<'_> {
                 }
                 _ => true,
             };
-            return fits.then(|| self.member(*kind, *mode, 0, number));
+            return is_valid.then(|| self.member(*kind, *mode, 0, number));
         }
         let (kind, mode) = label_with_session(label, self.session?, self.znode)
             .or_else(|| aiozk_label(label))
@@ -301,7 +301,7 @@ fn is_upper_hex(text: &str) -> bool {
 /// Whether a text is a UUID in lower case with dashes.
 pub(crate) fn is_uuid(text: &str) -> bool {
     text.len() == 36
-        && text.bytes().enumerate().all(|(at, byte)| match at {
+        && text.bytes().enumerate().all(|(index, byte)| match index {
             8 | 13 | 18 | 23 => byte == b'-',
             _ => matches!(byte, b'0'..=b'9' | b'a'..=b'f'),
         })

@@ -8,26 +8,26 @@ const MAX_DEPTH: usize = 4;
 
 /// The texts and small numbers of a message in their order. `None` if data is not a message or has no text.
 pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
-    let mut found = Vec::new();
-    read(message(data), &mut found, MAX_DEPTH)?;
-    let text = found.iter().any(|value| !value.bytes().all(|byte| byte.is_ascii_digit()));
-    found.truncate(MAX_VALUES);
-    text.then(|| found.join(" "))
+    let mut values = Vec::new();
+    read(message(data), &mut values, MAX_DEPTH)?;
+    let text = values.iter().any(|value| !value.bytes().all(|byte| byte.is_ascii_digit()));
+    values.truncate(MAX_VALUES);
+    text.then(|| values.join(" "))
 }
 
 /// The message without HBase's header: `ff`, the length of an id, the id, `PBUF`.
 /// Source: HBase 1.x, `RecoverableZooKeeper.removeMetaData` and `ProtobufUtil.PB_MAGIC`.
 fn message(data: &[u8]) -> &[u8] {
-    let behind = || {
+    let after_id = || {
         let (length, rest) = data.strip_prefix(&[0xff])?.split_first_chunk::<4>()?;
         rest.get(usize::try_from(u32::from_be_bytes(*length)).ok()?..)
     };
-    let data = behind().unwrap_or(data);
+    let data = after_id().unwrap_or(data);
     data.strip_prefix(b"PBUF").unwrap_or(data)
 }
 
 /// Reads all fields. `None` if data is not a message.
-fn read(mut data: &[u8], found: &mut Vec<String>, depth: usize) -> Option<()> {
+fn read(mut data: &[u8], values: &mut Vec<String>, depth: usize) -> Option<()> {
     while !data.is_empty() {
         let tag = read_varint(&mut data)?;
         if tag >> 3 == 0 {
@@ -38,7 +38,7 @@ fn read(mut data: &[u8], found: &mut Vec<String>, depth: usize) -> Option<()> {
                 let number = read_varint(&mut data)?;
                 // A port; a larger number is a time or random.
                 if number < 1 << 20 {
-                    found.push(number.to_string());
+                    values.push(number.to_string());
                 }
             }
             1 => data = data.get(8..)?,
@@ -46,7 +46,7 @@ fn read(mut data: &[u8], found: &mut Vec<String>, depth: usize) -> Option<()> {
                 let length = usize::try_from(read_varint(&mut data)?).ok()?;
                 let field;
                 (field, data) = data.split_at_checked(length)?;
-                value(field, found, depth);
+                read_value(field, values, depth);
             }
             5 => data = data.get(4..)?,
             _ => return None,
@@ -55,13 +55,13 @@ fn read(mut data: &[u8], found: &mut Vec<String>, depth: usize) -> Option<()> {
     Some(())
 }
 
-fn value(field: &[u8], found: &mut Vec<String>, depth: usize) {
+fn read_value(field: &[u8], values: &mut Vec<String>, depth: usize) {
     let text = std::str::from_utf8(field).ok().filter(|text| !text.chars().any(char::is_control));
     if let Some(text) = text.filter(|text| !text.is_empty()) {
-        return found.push(text.to_owned());
+        return values.push(text.to_owned());
     }
-    let before = found.len();
-    if depth > 0 && read(field, found, depth - 1).is_none() {
-        found.truncate(before);
+    let before = values.len();
+    if depth > 0 && read(field, values, depth - 1).is_none() {
+        values.truncate(before);
     }
 }

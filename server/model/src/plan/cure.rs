@@ -17,14 +17,14 @@ struct LockCure {
     path: ZnodePath,
     /// The code of the finding that it resolves.
     finding: &'static str,
-    why: String,
+    reason: String,
     effects: [(&'static str, String); 2],
 }
 
 /// The znodes that block the lock at a path, and why the deletion of each cures it.
 pub(crate) fn cures(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, String)> {
     let with_target =
-        |cure: LockCure| Some((target(cure.path.clone(), state.tree.get(&cure.path)?), cure.why));
+        |cure: LockCure| Some((target(cure.path.clone(), state.tree.get(&cure.path)?), cure.reason));
     find_cures(state, lock).into_iter().filter_map(with_target).collect()
 }
 
@@ -49,7 +49,7 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
     let still_found = format!("The finding `{}` still exists.", cure.finding);
     draft.guards.push(PlanMessage::new("still_found", still_found));
     draft.warnings =
-        vec![PlanMessage::new("cure", cure.why), PlanMessage::new("no_undo", "This cannot be undone.")];
+        vec![PlanMessage::new("cure", cure.reason), PlanMessage::new("no_undo", "This cannot be undone.")];
     draft.effects = cure.effects.map(|(code, sentence)| PlanMessage::new(code, sentence)).into();
     Ok(draft)
 }
@@ -69,7 +69,7 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
     let leases = wedged.map(|(_, stalled)| LockCure {
         path: stalled.lease.clone(),
         finding: "wedged_semaphore",
-        why: format!(
+        reason: format!(
             "{} is pending, and there are more leases than the semaphore allows. No client can acquire until one of them is deleted. \
              Delete this one first; you may have to delete another one afterwards.",
             stalled.lease.name()
@@ -81,7 +81,7 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
     });
     let watched = state.watched_locks().filter(|lock| lock.directory.path == path);
     let writers = watched.flat_map(|lock| state.stuck_readers(&lock)).map(|(reader, writer)| LockCure {
-        why: format!(
+        reason: format!(
             "{} watches {}, which is behind it and waits for it, so neither continues (a bug of kazoo before 2.9). The reader looks like \
              the holder, but no client holds the lock.",
             reader.name, writer.name

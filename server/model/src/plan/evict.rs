@@ -149,9 +149,9 @@ fn transaction<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<Step> {
 }
 
 fn step_bytes(step: &Step) -> usize {
-    const OVERHEAD: usize = 32;
+    const OVERHEAD_BYTES: usize = 32;
     match step {
-        Step::Pin { path, .. } | Step::Delete { path, .. } => path.as_str().len() + OVERHEAD,
+        Step::Pin { path, .. } | Step::Delete { path, .. } => path.as_str().len() + OVERHEAD_BYTES,
         _ => 0,
     }
 }

@@ -38,7 +38,7 @@ impl<'a> LockMember<'a> {
 
     /// The holder with this znode. Errors: it holds nothing, or the console does not act on its lock.
     pub(super) fn holder(state: &'a ClusterState, path: &ZnodePath) -> Result<Self, Refusal> {
-        let (lock_path, lock) = state.lock_of(path).ok_or_else(|| no_contender(state, path))?;
+        let (lock_path, lock) = state.lock_of(path).ok_or_else(|| not_contender(state, path))?;
         if lock.rule.member_kind().and_then(MemberKind::companion_name) == Some(path.name()) {
             return Err(not_allowed(
                 "this znode shows the participants of a double barrier that it is open. Without it, they could wait for each other \
@@ -54,7 +54,7 @@ impl<'a> LockMember<'a> {
                  too many clients hold a kazoo semaphore. Release one of the holders instead",
             ));
         }
-        let contender = Self::at(state, path).ok_or_else(|| no_contender(state, path))?;
+        let contender = Self::at(state, path).ok_or_else(|| not_contender(state, path))?;
         let waiter_deleted = lock.release.waiter_deleted;
         let not_holder = |reason: &str| Err(Refusal::new(RefusalCode::NotHolder, reason));
         match contender.member.state {
@@ -212,7 +212,7 @@ fn no_lock(path: &ZnodePath) -> Refusal {
 }
 
 /// Why a znode that is not a contender is never deleted.
-fn no_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
+fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
     let is_known = |path: &ZnodePath| state.lock(path).is_some() || state.queue(path).is_some();
     if is_known(path) || outer_directory(path).is_some_and(|outer| is_known(&outer)) {
         return not_allowed(

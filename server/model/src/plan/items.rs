@@ -151,7 +151,7 @@ pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
     Err(Refusal::new(RefusalCode::DataTooLarge, detail))
 }
 
-/// Refuses queues of other systems, and what only looks like a queue.
+/// Refuses queues of other systems, and directories that only look like a queue.
 pub(super) fn check_allowed(path: &ZnodePath, queue: &DetectedQueue) -> Result<(), Refusal> {
     match queue.recipe.hands_off {
         Some(reason) => Err(not_allowed(reason)),

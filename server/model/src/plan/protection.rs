@@ -12,9 +12,8 @@ use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
 use crate::state::ClusterState;
 
-/// The lock or queue at a directory.
 #[derive(Clone, Copy)]
-pub(super) enum Recognised<'a> {
+pub(super) enum LockOrQueue<'a> {
     Lock(&'a DetectedLock),
     Queue(&'a DetectedQueue),
 }
@@ -22,24 +21,24 @@ pub(super) enum Recognised<'a> {
 /// The lock or queue to which a znode belongs.
 struct Owner<'a> {
     path: ZnodePath,
-    recognised: Recognised<'a>,
+    subject: LockOrQueue<'a>,
     /// Whether the znode is a member or below one. Otherwise it is the directory of members.
     is_member: bool,
 }
 
-/// Checks that the data of a znode may be replaced, or that it may be deleted. Returns what the operator must know.
+/// Checks that the data of a znode may be replaced, or that it may be deleted. May return a warning for the operator.
 pub(super) fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Option<PlanMessage>, Refusal> {
     check_reserved(znode)?;
     let Some(owner) = owner(state, znode) else { return Ok(None) };
     if owner.is_member && owner.hands_off().is_none() {
-        let kind = owner.recognised.kind();
-        let instead = match kind {
+        let kind = owner.subject.kind();
+        let advice = match kind {
             "group" => "stop its client",
             "lock" => "use the action `release`",
             _ => "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
         };
         let path = &owner.path;
-        return Err(not_allowed(format!("`{znode}` belongs to the {kind} `{path}`; {instead} instead")));
+        return Err(not_allowed(format!("`{znode}` belongs to the {kind} `{path}`; {advice} instead")));
     }
     Ok(Some(owner.warning()))
 }
@@ -50,11 +49,11 @@ pub(super) fn check_new_child(
     parent: &ZnodePath,
 ) -> Result<Option<PlanMessage>, Refusal> {
     let Some(owner) = owner(state, parent) else { return Ok(None) };
-    if owner.recognised.is_certain() && owner.hands_off().is_none() {
-        let (kind, path) = (owner.recognised.kind(), &owner.path);
-        let instead = if kind == "queue" { "use the action `put`" } else { "create it elsewhere" };
+    if owner.subject.is_certain() && owner.hands_off().is_none() {
+        let (kind, path) = (owner.subject.kind(), &owner.path);
+        let advice = if kind == "queue" { "use the action `put`" } else { "create it elsewhere" };
         return Err(not_allowed(format!(
-            "a new znode in the {kind} `{path}` could disturb its clients; {instead}"
+            "a new znode in the {kind} `{path}` could disturb its clients; {advice}"
         )));
     }
     Ok(Some(owner.warning()))
@@ -73,13 +72,13 @@ pub(super) fn check_reserved(path: &ZnodePath) -> Result<(), Refusal> {
 fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
     let mut child = None;
     for directory in successors(Some(znode.clone()), ZnodePath::parent) {
-        let places =
+        let candidates =
             [Some(directory.clone()), outer_directory(&directory), queue_of_marks(state, &directory)];
-        for path in places.into_iter().flatten() {
-            let Some(recognised) = Recognised::at(state, &path) else { continue };
-            let is_member = recognised.has_member(state, &path, child.as_ref().unwrap_or(&directory));
+        for path in candidates.into_iter().flatten() {
+            let Some(subject) = LockOrQueue::at(state, &path) else { continue };
+            let is_member = subject.has_member(state, &path, child.as_ref().unwrap_or(&directory));
             if is_member || child.is_none() {
-                return Some(Owner { path, recognised, is_member });
+                return Some(Owner { path, subject, is_member });
             }
         }
         child = Some(directory);
@@ -89,7 +88,7 @@ fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
 
 /// The queue whose consumers mark their items in this directory beside it.
 fn queue_of_marks(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
-    let mut names = LOCK_PATH_SUFFIXES.iter().filter_map(|ending| directory.name().strip_suffix(ending));
+    let mut names = LOCK_PATH_SUFFIXES.iter().filter_map(|suffix| directory.name().strip_suffix(suffix));
     names.find_map(|name| {
         let path = directory.parent()?.child(name).ok()?;
         let queue = state.queue(&path)?;
@@ -97,7 +96,7 @@ fn queue_of_marks(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePa
     })
 }
 
-impl<'a> Recognised<'a> {
+impl<'a> LockOrQueue<'a> {
     pub(super) fn at(state: &'a ClusterState, path: &ZnodePath) -> Option<Self> {
         state.lock(path).map(Self::Lock).or_else(|| state.queue(path).map(Self::Queue))
     }
@@ -134,7 +133,7 @@ impl<'a> Recognised<'a> {
         match self {
             Self::Lock(lock) => {
                 let companion = lock.rule.member_kind().and_then(MemberKind::companion_name);
-                state.directory(path).is_some_and(|it| lock.rule.member(&it, znode).is_some())
+                state.directory(path).is_some_and(|directory| lock.rule.member(&directory, znode).is_some())
                     || is_in_inner_lock(lock, path, znode)
                     || is_in(path) && companion == Some(znode.name())
             }
@@ -152,12 +151,12 @@ impl<'a> Recognised<'a> {
 impl Owner<'_> {
     /// The reason if only a rule of the policy can allow a change.
     fn hands_off(&self) -> Option<String> {
-        match self.recognised.recipe().hands_off {
+        match self.subject.recipe().hands_off {
             Some(reason) => Some(reason.to_owned()),
-            None if self.is_member && !self.recognised.is_certain() => Some(format!(
+            None if self.is_member && !self.subject.is_certain() => Some(format!(
                 "`{}` only looks like a {}, and its clients may fail if a member changes.",
                 self.path,
-                self.recognised.kind()
+                self.subject.kind()
             )),
             None => None,
         }
@@ -167,7 +166,7 @@ impl Owner<'_> {
         if let Some(reason) = self.hands_off() {
             return PlanMessage::new(Plan::HANDS_OFF_WARNING, reason);
         }
-        let kind = self.recognised.kind();
+        let kind = self.subject.kind();
         let sentence = format!("Clients of the {kind} `{}` may depend on this znode.", self.path);
         PlanMessage::new("used_by_clients", sentence)
     }

@@ -44,7 +44,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
 /// Checks in the last report of the servers that the owner watches its own znode. Returns a warning if that is unknown.
 fn check_listener(state: &ClusterState, holder: &LockMember<'_>) -> Result<Option<PlanMessage>, Refusal> {
     /// After this time a client has set its watch.
-    const SETTLED_MS: u64 = 5_000;
+    const WATCH_DELAY_MS: u64 = 5_000;
     let Member { path, session, created, .. } = &holder.member;
     let watches_itself = |watches: &LockWatches| {
         let watchers = watches.by_path.get(path);
@@ -56,7 +56,7 @@ fn check_listener(state: &ClusterState, holder: &LockMember<'_>) -> Result<Optio
              does not listen, nothing happens."
         }
         Some(watches) if watches_itself(watches) => return Ok(None),
-        Some(watches) if created.millis_until(watches.at) < SETTLED_MS => {
+        Some(watches) if created.millis_until(watches.at) < WATCH_DELAY_MS => {
             "The console cannot tell yet whether the program listens for the request, because it has just acquired the lock. If it does \
              not listen, nothing happens."
         }

@@ -24,7 +24,7 @@ const MAX_TREE_ACL_BYTES: usize = 4 * 1024;
 
 pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
     let SetAcl { target, acl_version, acl } = action;
-    // ZooKeeper takes -1 for any version.
+    // ZooKeeper treats -1 as any version.
     if *acl_version < 0 {
         return Err(bad_request("`acl_version` must not be negative"));
     }
@@ -51,7 +51,7 @@ pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draf
     })
 }
 
-/// Checks that the ACL of a znode can be set for everything below it, too, and describes what is there.
+/// Checks that the ACL of a znode can be set for everything below it, too, and describes the subtree.
 pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedTree<'a>, Refusal> {
     let SetAcl { target, acl_version: _, acl } = action;
     let path = &target.path;
@@ -88,7 +88,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
 }
 
 /// Writes old ACLs back. The execution skips those that have changed again, because their versions differ. As for deleted znodes, locks and
-/// other systems are no obstacle.
+/// other systems do not prevent this.
 pub(super) fn restore(state: &ClusterState, saved: &[&SavedZnode]) -> Result<Draft, Refusal> {
     let first = saved.first().ok_or_else(nothing_kept)?;
     let mut draft = Draft {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use zooscope_protocol::action::Confirmation;
 use zooscope_protocol::{Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath};
 
-use super::protection::{Recognised, check_change};
+use super::protection::{LockOrQueue, check_change};
 use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect};
 use crate::state::ClusterState;
 use crate::tree::Znode;
@@ -95,7 +95,7 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
     })
 }
 
-/// Checks that a subtree can be deleted, and describes what is in it. Costs as much as the subtree is large, up to the limit.
+/// Checks that a subtree can be deleted, and describes its content. Linear in its size, up to the limit.
 pub fn deletable_tree<'a>(
     state: &'a ClusterState,
     target: &Target,
@@ -128,12 +128,12 @@ pub fn deletable_tree<'a>(
         *owners.entry(owner).or_default() += 1;
     });
     warnings.extend(ephemerals_warning(&owners));
-    let what = match znodes.len() {
+    let subject = match znodes.len() {
         1 => "The znode is".to_owned(),
         count => format!("{count} znodes are"),
     };
     let mut effects =
-        vec![PlanMessage::new("is_gone", format!("{what} deleted, with {bytes} bytes of data."))];
+        vec![PlanMessage::new("is_gone", format!("{subject} deleted, with {bytes} bytes of data."))];
     effects.extend(watchers_effect(state, |path| path.is_within(&target.path)));
     if owners.values().sum::<usize>() < znodes.len() {
         effects.push(PlanMessage::new(
@@ -148,12 +148,12 @@ pub fn deletable_tree<'a>(
 fn check_unused(state: &ClusterState, znodes: &[(ZnodePath, &Znode)]) -> Result<Vec<PlanMessage>, Refusal> {
     let mut likely = Vec::new();
     for (path, _) in znodes {
-        let Some(recognised) = Recognised::at(state, path) else { continue };
-        if recognised.recipe().hands_off.is_some() || !recognised.is_in_use() {
+        let Some(subject) = LockOrQueue::at(state, path) else { continue };
+        if subject.recipe().hands_off.is_some() || !subject.is_in_use() {
             continue;
         }
-        let kind = recognised.kind();
-        if recognised.is_certain() {
+        let kind = subject.kind();
+        if subject.is_certain() {
             let in_use = match kind {
                 "queue" => format!("an item of the queue `{path}` is being processed"),
                 _ => format!("the lock `{path}` is held"),
@@ -165,7 +165,7 @@ fn check_unused(state: &ClusterState, znodes: &[(ZnodePath, &Znode)]) -> Result<
     Ok(hands_off_warnings(likely))
 }
 
-/// Warnings about the recipes below the root of a subtree. `risk` is what its change means for their clients.
+/// Warnings about the recipes below the root of a subtree. `risk` describes the consequence for their clients.
 pub(super) fn recipe_warnings(
     state: &ClusterState,
     znodes: &[(ZnodePath, &Znode)],
@@ -173,10 +173,10 @@ pub(super) fn recipe_warnings(
 ) -> Vec<PlanMessage> {
     let (mut hands_off, mut others) = (Vec::new(), Vec::new());
     for (path, _) in znodes.iter().skip(1) {
-        let Some(recognised) = Recognised::at(state, path) else { continue };
-        match recognised.recipe().hands_off {
+        let Some(subject) = LockOrQueue::at(state, path) else { continue };
+        match subject.recipe().hands_off {
             Some(reason) => hands_off.push(format!("It contains `{path}`. {reason}")),
-            None => others.push(format!("the {} `{path}`", recognised.kind())),
+            None => others.push(format!("the {} `{path}`", subject.kind())),
         }
     }
     let mut warnings = hands_off_warnings(hands_off);

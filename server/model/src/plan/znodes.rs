@@ -18,7 +18,7 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     check_size(data)?;
     let znode = current_znode(state, target)?;
     let mut warnings: Vec<PlanMessage> = check_change(state, path)?.into_iter().collect();
-    // The mirror truncates long data. The executor compares that.
+    // The mirror truncates long data. For such data the executor does this check.
     if znode.data() == data && is_whole(znode) {
         return Err(Refusal::new(RefusalCode::SameData, format!("`{path}` already has this data")));
     }

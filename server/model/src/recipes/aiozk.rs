@@ -2,8 +2,8 @@
 
 use zooscope_protocol::{Confidence, LockKind};
 
-use super::Makes::Lock;
 use super::Recipe;
+use super::Structure::Lock;
 use super::release::ReleaseRule;
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
@@ -18,7 +18,7 @@ const RELEASE: ReleaseRule = ReleaseRule {
 
 pub(super) const LOCK: Recipe = Recipe {
     names: &["aiozk.Lock"],
-    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::AiozkLock)),
+    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::AiozkLock)),
     layout: "`lock-<32 hex>-<seq>` ephemeral: the lowest number holds.",
     release: RELEASE,
     ..Recipe::DEFAULT
@@ -26,7 +26,7 @@ pub(super) const LOCK: Recipe = Recipe {
 
 pub(super) const SHARED_LOCK: Recipe = Recipe {
     names: &["aiozk.SharedLock"],
-    makes: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::AiozkReadWrite)),
+    structure: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::AiozkReadWrite)),
     layout: "`read-<32 hex>-<seq>` and `write-<32 hex>-<seq>` ephemeral, in one queue.",
     release: RELEASE,
     ..Recipe::DEFAULT
@@ -34,7 +34,7 @@ pub(super) const SHARED_LOCK: Recipe = Recipe {
 
 pub(super) const ELECTION: Recipe = Recipe {
     names: &["aiozk.LeaderElection"],
-    makes: Lock(LockKind::Election, HolderRule::leader(MemberKind::AiozkCandidate)),
+    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::AiozkCandidate)),
     layout: "`candidate-<32 hex>-<seq>` ephemeral: the lowest number leads.",
     release: RELEASE,
     ..Recipe::DEFAULT
@@ -44,7 +44,7 @@ pub(super) const ELECTION: Recipe = Recipe {
 /// are held. Their maximum number is not stored.
 pub(super) const LEASE: Recipe = Recipe {
     names: &["aiozk.Lease"],
-    makes: Lock(LockKind::Lease, HolderRule::All(MemberKind::AiozkLease)),
+    structure: Lock(LockKind::Lease, HolderRule::All(MemberKind::AiozkLease)),
     layout: "`lease-<32 hex>-<seq>` ephemeral, with its end as data: each one holds.",
     hands_off: Some("A lease of aiozk ends by itself at the time in its data, and nobody waits for it."),
     release: RELEASE,
@@ -54,7 +54,7 @@ pub(super) const LEASE: Recipe = Recipe {
 /// Any program may choose such names.
 pub(super) const PARTY: Recipe = Recipe {
     names: &["aiozk.Party"],
-    makes: Lock(LockKind::Group, HolderRule::Group(MemberKind::AiozkMember)),
+    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::AiozkMember)),
     confidence: Confidence::Likely,
     layout: "`<name>-<32 hex>-<seq>` ephemeral.",
     ..Recipe::DEFAULT
@@ -63,7 +63,7 @@ pub(super) const PARTY: Recipe = Recipe {
 /// `sentinel` is created as soon as there are enough participants.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["aiozk.DoubleBarrier"],
-    makes: Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::AiozkWorker)),
+    structure: Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::AiozkWorker)),
     layout: "`worker-<32 hex>-<seq>` ephemeral for each participant. All wait for `sentinel`, which is created once there are enough.",
     ..super::DOUBLE_BARRIER
 };

@@ -9,9 +9,9 @@ use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, LockKind, QueueKind};
 
 use super::release::{IdentityPin, ReleaseRule};
-use super::{Detected, DetectedLock, DetectedQueue, Makes, QueueLayout, Recipe};
+use super::{DetectedLock, DetectedQueue, Detection, QueueLayout, Recipe, Structure};
 use crate::holders::HolderRule;
-use crate::members::{Declared, Directory};
+use crate::members::{DeclaredRecipe, Directory};
 
 const RECIPE: Recipe = Recipe {
     confidence: Confidence::Declared,
@@ -31,7 +31,7 @@ const NO_UNIQUE_NAMES: &str = "The next holder's znode could have the same name 
 const NO_SEQUENCE: &str = "The console cannot give an item a new number, because the declared recipe does not say where the number is. If \
                            ZooKeeper numbers the items, add the group `sequence` to `members`.";
 
-pub(super) fn detect(directory: &Directory<'_>) -> Option<Detected> {
+pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     let declared = directory.declared()?;
     let is_empty = || {
         let znode = directory.znode;
@@ -40,8 +40,8 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detected> {
     if directory.members(declared.member_kind()).is_none() && !is_empty() {
         return None;
     }
-    Some(match makes(declared) {
-        Makes::Lock(kind, rule) => {
+    Some(match structure(declared) {
+        Structure::Lock(kind, rule) => {
             let mut lock = DetectedLock::new(directory, &RECIPE, kind, rule);
             lock.recipe.declared = Some(Arc::clone(declared));
             if declared.declaration().unique_names {
@@ -49,29 +49,29 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detected> {
             }
             lock.recipe.hands_off =
                 (kind != LockKind::Group && !declared.has_unique_names()).then_some(NO_UNIQUE_NAMES);
-            Detected::Lock(lock)
+            Detection::Lock(lock)
         }
-        Makes::Queue(kind, layout) => {
+        Structure::Queue(kind, layout) => {
             let mut queue = DetectedQueue::new(directory, &RECIPE, kind, layout)?;
             queue.recipe.declared = Some(Arc::clone(declared));
             queue.recipe.hands_off = (!declared.is_numbered).then_some(NO_SEQUENCE);
-            Detected::Queue(queue)
+            Detection::Queue(queue)
         }
     })
 }
 
-fn makes(declared: &Declared) -> Makes {
+fn structure(declared: &DeclaredRecipe) -> Structure {
     let members = declared.member_kind();
-    let queue = |kind| Makes::Queue(kind, QueueLayout::Children(members));
+    let queue = |kind| Structure::Queue(kind, QueueLayout::Children(members));
     match declared.declaration().kind {
-        DeclaredKind::Mutex => Makes::Lock(LockKind::Mutex, HolderRule::first(members)),
-        DeclaredKind::Election => Makes::Lock(LockKind::Election, HolderRule::leader(members)),
-        DeclaredKind::ReadWrite => Makes::Lock(LockKind::ReadWrite, HolderRule::read_write(members)),
+        DeclaredKind::Mutex => Structure::Lock(LockKind::Mutex, HolderRule::first(members)),
+        DeclaredKind::Election => Structure::Lock(LockKind::Election, HolderRule::leader(members)),
+        DeclaredKind::ReadWrite => Structure::Lock(LockKind::ReadWrite, HolderRule::read_write(members)),
         DeclaredKind::Semaphore => {
-            let places = declared.declaration().capacity.unwrap_or(1);
-            Makes::Lock(LockKind::Semaphore, HolderRule::FirstFew { members, places })
+            let capacity = declared.declaration().capacity.unwrap_or(1);
+            Structure::Lock(LockKind::Semaphore, HolderRule::FirstFew { members, capacity })
         }
-        DeclaredKind::Group => Makes::Lock(LockKind::Group, HolderRule::Group(members)),
+        DeclaredKind::Group => Structure::Lock(LockKind::Group, HolderRule::Group(members)),
         DeclaredKind::Queue => queue(QueueKind::Fifo),
         DeclaredKind::PriorityQueue => queue(QueueKind::Priority),
     }

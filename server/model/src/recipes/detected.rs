@@ -10,22 +10,21 @@ use zooscope_protocol::{
 use super::{QueueLayout, Recipe, ReleaseRule, names_of};
 use crate::directory_findings;
 use crate::holders::{HolderRule, LockCounts};
-use crate::members::{Declared, Directory, MemberKind, Members, TASKFLOW_CLAIM_SUFFIX};
+use crate::members::{DeclaredRecipe, Directory, MemberKind, Members, TASKFLOW_CLAIM_SUFFIX};
 use crate::saturating_u32;
 use crate::tree::Znode;
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Detected {
+pub(crate) enum Detection {
     Lock(DetectedLock),
     Queue(DetectedQueue),
 }
 
-/// The recipe of a lock or queue.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DetectedRecipe {
     /// Empty if it is declared.
     pub(crate) names: &'static [&'static str],
-    pub(crate) declared: Option<Arc<Declared>>,
+    pub(crate) declared: Option<Arc<DeclaredRecipe>>,
     pub(crate) confidence: Confidence,
     /// Why the console never acts on it, as a sentence.
     pub(crate) hands_off: Option<&'static str>,
@@ -76,8 +75,8 @@ impl DetectedRecipe {
     }
 
     /// How it was recognised, as a sentence.
-    pub(crate) fn because(&self) -> String {
-        match self.declared.as_deref().map(Declared::declaration) {
+    pub(crate) fn detection_reason(&self) -> String {
+        match self.declared.as_deref().map(DeclaredRecipe::declaration) {
             None => format!("It has the layout of {}: {}", self.libraries(), self.layout),
             Some(declaration) => format!(
                 "The configuration declares it as `{}`: the path matches `{}`, and its members are named `{}`.",

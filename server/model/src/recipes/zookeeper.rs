@@ -2,7 +2,7 @@
 
 use zooscope_protocol::{Confidence, LockKind, QueueKind, ZnodePath};
 
-use super::Makes::{Lock, Queue};
+use super::Structure::{Lock, Queue};
 use super::release::ReleaseRule;
 use super::{QueueLayout, Recipe};
 use crate::holders::HolderRule;
@@ -11,7 +11,7 @@ use crate::members::{Directory, MemberKind, Members, sequence};
 /// `WriteLock` in Java. A waiter asks whether its predecessor exists.
 pub(super) const WRITE_LOCK: Recipe = Recipe {
     names: &["zookeeper.WriteLock"],
-    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::ApacheLock)),
+    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::ApacheLock)),
     layout: "`x-<session, decimal>-<seq>` ephemeral, data the bytes 12 34: the lowest number holds.",
     release: ReleaseRule {
         reaction: "The old holder is not notified: WriteLock still reports that it owns the lock (`isOwner`).",
@@ -26,7 +26,7 @@ pub(super) const WRITE_LOCK: Recipe = Recipe {
 /// expects a number in every name. Tutorials use the same names with rules of their own.
 pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
     names: &["zookeeper.LeaderElectionSupport", "zookeeper-docs.LeaderElection"],
-    makes: Lock(LockKind::Election, HolderRule::leader(MemberKind::ApacheCandidate)),
+    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::ApacheCandidate)),
     confidence: Confidence::Likely,
     layout: "`n_<seq>` ephemeral, data the host name: the lowest number leads.",
     release: ReleaseRule {
@@ -41,7 +41,7 @@ pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
 /// The lock in C (`zoo_lock.c`). A waiter asks whether its predecessor exists.
 pub(super) const C_LOCK: Recipe = Recipe {
     names: &["zookeeper-c.zoo_lock"],
-    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::NativeLock)),
+    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::NativeLock)),
     layout: "`x-<session, 16 hex digits>-<seq>` ephemeral: the lowest number holds.",
     release: ReleaseRule {
         reaction: "The old holder is not notified: `zkr_lock_lock` still reports that it owns the lock (`isowner`).",
@@ -61,7 +61,7 @@ pub(super) const QUEUE: Recipe = Recipe {
         "zookeeper-c.queue",
         "zookeeper-crate.queue",
     ],
-    makes: Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
+    structure: Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
     layout: "`qn-<seq>` persistent.",
     ..Recipe::DEFAULT
 };
@@ -69,21 +69,21 @@ pub(super) const QUEUE: Recipe = Recipe {
 /// The shared lock of the documentation.
 pub(super) const DOCUMENTED_SHARED_LOCK: Recipe = Recipe {
     names: &["zookeeper-docs.SharedLock"],
-    makes: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::SharedLock)),
+    structure: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::SharedLock)),
     confidence: Confidence::Likely,
     layout: "Only `read-<seq>` and `write-<seq>`, ephemeral, in one queue.",
     matches: |directory| directory.all_are(MemberKind::SharedLock),
     ..Recipe::DEFAULT
 };
 
-/// Hand-written locks after the documentation.
+/// Hand-written locks that follow the documentation.
 ///
 /// Groups look the same (HiveServer2's `serverUri=…;sequence=<seq>`, ServerSets' `member_<seq>`), and so do logs, apart from being
 /// persistent. So every child must be ephemeral and have a number. In addition, the servers' watches must show that each child waits for
 /// its predecessor (see `lock_candidates`), or the names must contain a word for a lock or an election and none for members.
 pub(super) const DOCUMENTED_LOCK: Recipe = Recipe {
     names: &["zookeeper-docs.Lock"],
-    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::Sequential)),
+    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::Sequential)),
     confidence: Confidence::Likely,
     layout: "Only `<anything><seq>`, ephemeral. A name contains a word for a lock, or each child watches its predecessor: the lowest \
              number holds.",
@@ -93,7 +93,7 @@ pub(super) const DOCUMENTED_LOCK: Recipe = Recipe {
 
 pub(super) const DOCUMENTED_ELECTION: Recipe = Recipe {
     names: &["zookeeper-docs.LeaderElection"],
-    makes: Lock(LockKind::Election, HolderRule::leader(MemberKind::Sequential)),
+    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::Sequential)),
     layout: "Only `<anything><seq>`, ephemeral. A name contains a word for an election: the lowest number leads.",
     matches: |directory| kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Election),
     ..DOCUMENTED_LOCK
@@ -101,13 +101,13 @@ pub(super) const DOCUMENTED_ELECTION: Recipe = Recipe {
 
 /// As [`DOCUMENTED_LOCK`], with names that are only a number.
 pub(super) const DOCUMENTED_LOCK_OF_NUMBERS: Recipe = Recipe {
-    makes: Lock(LockKind::Mutex, HolderRule::first(MemberKind::BareLock)),
+    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::BareLock)),
     matches: |directory| kind_of_unknown(directory, MemberKind::BareLock) == Some(LockKind::Mutex),
     ..DOCUMENTED_LOCK
 };
 
 pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
-    makes: Lock(LockKind::Election, HolderRule::leader(MemberKind::BareLock)),
+    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::BareLock)),
     matches: |directory| kind_of_unknown(directory, MemberKind::BareLock) == Some(LockKind::Election),
     ..DOCUMENTED_ELECTION
 };
@@ -117,21 +117,20 @@ fn kind_of_unknown(directory: &Directory<'_>, members: MemberKind) -> Option<Loc
     directory.all_are(members).then_some(())?;
     let first = directory.members(members).and_then(Members::first)?;
     let (label, _) = sequence::split(&first.name)?;
-    let is_queue = directory.member_index.is_some_and(|index| index.watches_predecessors);
-    if is_membership(label) && !is_queue {
+    let watches_predecessors = directory.member_index.is_some_and(|index| index.watches_predecessors);
+    if is_membership(label) && !watches_predecessors {
         return None;
     }
     let names = [label, directory.path.name(), directory.parent_name()];
-    names.into_iter().find_map(kind_of_name).or_else(|| is_queue.then_some(LockKind::Mutex))
+    names.into_iter().find_map(kind_of_name).or_else(|| watches_predecessors.then_some(LockKind::Mutex))
 }
 
-/// Words for an election.
-const ELECTION: [&str; 9] =
+const ELECTION_WORDS: [&str; 9] =
     ["ballot", "candidate", "candidates", "elect", "election", "elections", "leader", "leaders", "master"];
-/// Words for a lock, besides those that end in `lock`.
-const LOCK: [&str; 5] = ["latch", "locks", "mutex", "mutexes", "semaphore"];
-/// Words for a member of a group, whatever the directory is called.
-const MEMBERSHIP: [&str; 14] = [
+/// In addition to words that end in `lock`.
+const LOCK_WORDS: [&str; 5] = ["latch", "locks", "mutex", "mutexes", "semaphore"];
+/// These mark a group, whatever the directory is called.
+const MEMBER_WORDS: [&str; 14] = [
     "agent", "broker", "client", "consumer", "host", "instance", "member", "peer", "provider", "replica",
     "server", "service", "session", "worker",
 ];
@@ -139,15 +138,15 @@ const MEMBERSHIP: [&str; 14] = [
 /// The words of a name in lower case. A capital after a small letter begins a new word.
 fn words(name: &str) -> Vec<String> {
     let mut words = vec![String::new()];
-    let mut after_small = false;
+    let mut after_lower_case = false;
     for c in name.chars() {
-        if !c.is_alphabetic() || (after_small && c.is_uppercase()) {
+        if !c.is_alphabetic() || (after_lower_case && c.is_uppercase()) {
             words.push(String::new());
         }
         if let Some(word) = words.last_mut().filter(|_| c.is_alphabetic()) {
             word.extend(c.to_lowercase());
         }
-        after_small = c.is_lowercase();
+        after_lower_case = c.is_lowercase();
     }
     words
 }
@@ -155,10 +154,10 @@ fn words(name: &str) -> Vec<String> {
 fn kind_of_name(name: &str) -> Option<LockKind> {
     let is_lock = |word: &str| {
         (word.ends_with("lock") && !word.ends_with("block") && !word.ends_with("clock"))
-            || LOCK.contains(&word)
+            || LOCK_WORDS.contains(&word)
     };
     let words = words(name);
-    if words.iter().any(|word| ELECTION.contains(&word.as_str())) {
+    if words.iter().any(|word| ELECTION_WORDS.contains(&word.as_str())) {
         return Some(LockKind::Election);
     }
     // ClickHouse before 20 numbers its blocks with `abandonable_lock-<seq>`, which nobody waits for.
@@ -172,7 +171,7 @@ pub(crate) fn kind_by_name(lock: &ZnodePath) -> Option<LockKind> {
 }
 
 fn is_membership(label: &str) -> bool {
-    label.contains('=') || words(label).iter().any(|word| MEMBERSHIP.contains(&word.as_str()))
+    label.contains('=') || words(label).iter().any(|word| MEMBER_WORDS.contains(&word.as_str()))
 }
 
 #[cfg(test)]
@@ -180,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_of_name_tell_lock_or_election() {
+    fn name_suggests_lock_or_election() {
         for name in ["lock", "my-lock-", "writelock_", "resourceLock", "locks", "mutex-"] {
             assert_eq!(kind_of_name(name), Some(LockKind::Mutex), "{name}");
         }

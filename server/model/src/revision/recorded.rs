@@ -26,15 +26,15 @@ use crate::tree::{Record, Tree, Znode, diff};
 /// A znode that shows a lock or a session: the directory of a lock, a child of it, or any ephemeral znode.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RecordedZnode {
-    /// Only what views of locks and sessions show.
+    /// Only the fields that views of locks and sessions need.
     pub record: Record,
     /// How the lock at this path was recognised.
     pub recipe: Option<LockRecipe>,
     /// The lock for which it contends. `None` for a member of a group, which has nothing to hold.
     pub lock: Option<ZnodePath>,
-    /// Since when it has been the first holder of its lock, if the console saw that.
+    /// When it became the first holder of its lock, if the console saw that.
     pub held_since: Option<Timestamp>,
-    /// Since when it is a pending lease that its semaphore should have granted.
+    /// When it was first seen as a pending lease that its semaphore should have granted.
     pub stalled_since: Option<Timestamp>,
 }
 
@@ -84,14 +84,14 @@ impl RecordedChanges {
         Self::of_paths(&Revision::default(), revision, paths)
     }
 
-    /// The changes from one revision to a later one. They cost as much as the two differ.
+    /// The changes from one revision to a later one. Linear in the size of the difference.
     pub fn between(before: &Revision, after: &Revision) -> Self {
         let differences = diff(&before.tree, &after.tree);
         let mut paths: BTreeSet<ZnodePath> =
             differences.into_iter().map(|difference| difference.path).collect();
-        let (was, is) = (&before.history, &after.history);
+        let (old, new) = (&before.history, &after.history);
         let locks = changed_entries(&before.catalog.locks, &after.catalog.locks);
-        let locks = locks.chain(changed_entries(&was.idle_locks, &is.idle_locks)).map(|(path, _)| path);
+        let locks = locks.chain(changed_entries(&old.idle_locks, &new.idle_locks)).map(|(path, _)| path);
         // The children of a directory that is recognised differently have changed, too.
         for path in locks.filter(|path| recognition(before, path) != recognition(after, path)) {
             for state in [before, after] {
@@ -100,10 +100,10 @@ impl RecordedChanges {
                 }
             }
         }
-        for (_, tenures) in changed_entries(&was.tenures, &is.tenures) {
+        for (_, tenures) in changed_entries(&old.tenures, &new.tenures) {
             paths.extend(tenures.into_iter().flatten().map(|tenure| tenure.holder.clone()));
         }
-        for (_, stalled) in changed_entries(&was.stalled_leases, &is.stalled_leases) {
+        for (_, stalled) in changed_entries(&old.stalled_leases, &new.stalled_leases) {
             paths.extend(stalled.into_iter().flatten().map(|stalled| stalled.lease.clone()));
         }
         Self::of_paths(before, after, paths)
@@ -137,7 +137,7 @@ impl RecordedZnode {
         let stalled = lock.and_then(|lock| state.history.stalled_leases.get(lock));
         let stalled = stalled.filter(|stalled| stalled.lease == *path);
         Some(Self {
-            record: shown_part(znode.record(), is_directory, is_in_lock),
+            record: recorded_part(znode.record(), is_directory, is_in_lock),
             recipe: state.lock(path).map(|lock| LockRecipe {
                 recipe: lock.recipe.libraries(),
                 confidence: lock.recipe.confidence,
@@ -219,9 +219,9 @@ fn changed_entries<'a, T: PartialEq>(
     after: &'a OrdMap<ZnodePath, T>,
 ) -> impl Iterator<Item = (&'a ZnodePath, [Option<&'a T>; 2])> {
     before.diff(after).map(|change| match change {
-        DiffItem::Add(path, is) => (path, [None, Some(is)]),
-        DiffItem::Remove(path, was) => (path, [Some(was), None]),
-        DiffItem::Update { old: (_, was), new: (path, is) } => (path, [Some(was), Some(is)]),
+        DiffItem::Add(path, new) => (path, [None, Some(new)]),
+        DiffItem::Remove(path, old) => (path, [Some(old), None]),
+        DiffItem::Update { old: (_, old), new: (path, new) } => (path, [Some(old), Some(new)]),
     })
 }
 
@@ -267,8 +267,8 @@ fn contender(state: &ClusterState, path: &ZnodePath) -> Option<(ZnodePath, Membe
     Some((lock_path, member))
 }
 
-/// Leaves out what no view of locks and sessions shows, because some of it changes all the time.
-fn shown_part(record: &Record, is_lock_directory: bool, is_in_lock: bool) -> Record {
+/// Omits the fields that views of locks and sessions do not need, because some of them change all the time.
+fn recorded_part(record: &Record, is_lock_directory: bool, is_in_lock: bool) -> Record {
     let Stat { czxid, ctime, mtime, version, cversion, num_children, ephemeral_owner, .. } = record.stat;
     let stat = Stat { czxid, ctime, mtime: ctime, ephemeral_owner, ..Stat::default() };
     if !is_in_lock {
@@ -289,8 +289,8 @@ fn find_acquired(
         |waiter: &Member| matches!(state_of(&waiter.path), Some(MemberState::Waiting | MemberState::Pending));
     let joined = changes.iter().filter(|change| {
         let contends = |znode: &RecordedZnode| (znode.lock.clone(), znode.record.stat.czxid);
-        let (was, is) = (change.before.as_ref().map(contends), change.after.as_ref().map(contends));
-        was != is && is.is_some_and(|(lock, _)| lock.is_some())
+        let (old, new) = (change.before.as_ref().map(contends), change.after.as_ref().map(contends));
+        old != new && new.is_some_and(|(lock, _)| lock.is_some())
     });
     let locks: BTreeSet<ZnodePath> =
         changes.iter().filter_map(|change| Some(before.lock_of(&change.path)?.0)).collect();

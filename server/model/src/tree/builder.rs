@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use zooscope_protocol::ZnodePath;
 
-use super::{Below, Child, Name, Record, Tree, Znode};
+use super::{Child, Descendants, Name, Record, Tree, Znode};
 
 /// A tree that is being read.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub struct TreeBuilder {
     /// The root of the previous tree.
     previous: Child,
     /// The open directories. The slots of closed ones are reused.
-    directories: Vec<Option<Directory>>,
+    directories: Vec<Option<PartialDirectory>>,
     free: Vec<u32>,
     root: Option<Child>,
     count: u64,
@@ -26,7 +26,7 @@ pub struct TreeBuilder {
 pub struct TreeSlot {
     /// `None` for the root.
     directory: Option<OpenDirectory>,
-    at: u32,
+    index: u32,
 }
 
 /// A directory whose children have not all been read yet.
@@ -34,7 +34,7 @@ pub struct TreeSlot {
 pub struct OpenDirectory(u32);
 
 #[derive(Debug)]
-struct Directory {
+struct PartialDirectory {
     path: ZnodePath,
     slot: TreeSlot,
     record: Record,
@@ -58,7 +58,7 @@ impl TreeBuilder {
     }
 
     pub fn root(&self) -> TreeSlot {
-        TreeSlot { directory: None, at: 0 }
+        TreeSlot { directory: None, index: 0 }
     }
 
     /// The path of a slot. `None` once its directory is complete.
@@ -67,7 +67,7 @@ impl TreeBuilder {
             return Some(ZnodePath::root());
         };
         let directory = self.directories.get(directory as usize)?.as_ref()?;
-        directory.path.child(&directory.children.get(slot.at as usize)?.name).ok()
+        directory.path.child(&directory.children.get(slot.index as usize)?.name).ok()
     }
 
     /// The number of znodes that were read.
@@ -78,8 +78,8 @@ impl TreeBuilder {
     /// Sets a znode without children, or whose children cannot be read.
     pub fn leaf(&mut self, slot: TreeSlot, record: Record) {
         self.count += 1;
-        let same = |known: &&Child| known.0.record == record && known.0.below.is_none();
-        let child = self.previous(slot).filter(same).cloned();
+        let is_same = |known: &&Child| known.0.record == record && known.0.below.is_none();
+        let child = self.previous(slot).filter(is_same).cloned();
         let child = child.unwrap_or_else(|| Child(Arc::new(Znode::leaf(record.truncated()))));
         self.set_child(slot, Some(child));
     }
@@ -93,12 +93,18 @@ impl TreeBuilder {
     pub fn open(&mut self, slot: TreeSlot, path: ZnodePath, record: Record) -> OpenDirectory {
         self.count += 1;
         let previous = self.previous(slot).cloned();
-        let directory =
-            Directory { path, slot, record: record.truncated(), previous, children: Vec::new(), unread: 0 };
+        let directory = PartialDirectory {
+            path,
+            slot,
+            record: record.truncated(),
+            previous,
+            children: Vec::new(),
+            unread: 0,
+        };
         match self.free.pop() {
-            Some(at) => {
-                self.directories[at as usize] = Some(directory);
-                OpenDirectory(at)
+            Some(index) => {
+                self.directories[index as usize] = Some(directory);
+                OpenDirectory(index)
             }
             None => {
                 self.directories.push(Some(directory));
@@ -143,7 +149,7 @@ impl TreeBuilder {
                 self.close(open);
             }
         }
-        (0..count).map(move |at| TreeSlot { directory: Some(open), at })
+        (0..count).map(move |index| TreeSlot { directory: Some(open), index })
     }
 
     /// The tree without the directories that are still open.
@@ -154,14 +160,20 @@ impl TreeBuilder {
         }
     }
 
-    fn directory(&mut self, OpenDirectory(at): OpenDirectory) -> Option<&mut Directory> {
-        self.directories.get_mut(at as usize)?.as_mut()
+    fn directory(&mut self, OpenDirectory(index): OpenDirectory) -> Option<&mut PartialDirectory> {
+        self.directories.get_mut(index as usize)?.as_mut()
     }
 
     /// The znode in the previous tree.
     fn previous(&self, slot: TreeSlot) -> Option<&Child> {
         let Some(OpenDirectory(directory)) = slot.directory else { return Some(&self.previous) };
-        self.directories.get(directory as usize)?.as_ref()?.children.get(slot.at as usize)?.previous.as_ref()
+        self.directories
+            .get(directory as usize)?
+            .as_ref()?
+            .children
+            .get(slot.index as usize)?
+            .previous
+            .as_ref()
     }
 
     fn set_child(&mut self, slot: TreeSlot, child: Option<Child>) {
@@ -170,7 +182,7 @@ impl TreeBuilder {
             return;
         };
         let Some(directory) = self.directory(open) else { return };
-        if let Some(slot) = directory.children.get_mut(slot.at as usize) {
+        if let Some(slot) = directory.children.get_mut(slot.index as usize) {
             slot.current = child;
             directory.unread = directory.unread.saturating_sub(1);
         }
@@ -179,21 +191,21 @@ impl TreeBuilder {
         }
     }
 
-    fn close(&mut self, OpenDirectory(at): OpenDirectory) {
-        let Some(directory) = self.directories.get_mut(at as usize).and_then(Option::take) else { return };
-        self.free.push(at);
+    fn close(&mut self, OpenDirectory(index): OpenDirectory) {
+        let Some(directory) = self.directories.get_mut(index as usize).and_then(Option::take) else { return };
+        self.free.push(index);
         let slot = directory.slot;
         let child = directory.complete();
         self.set_child(slot, Some(child));
     }
 }
 
-impl Directory {
+impl PartialDirectory {
     fn complete(self) -> Child {
         let previous = self.previous.as_ref().and_then(|Child(known)| Some((known, known.below.as_deref()?)));
         let Some((previous, before)) = previous else {
             let children = self.children.into_iter().filter_map(|slot| Some((slot.name, slot.current?)));
-            return Child(Arc::new(Znode::new(self.record, Below::of(children))));
+            return Child(Arc::new(Znode::new(self.record, Descendants::of(children))));
         };
         let still_listed = self.children.iter().filter(|slot| slot.previous.is_some()).count();
         let mut below = before.clone();
@@ -205,17 +217,17 @@ impl Directory {
             });
             deleted.for_each(|name| below.remove(name));
         }
-        let mut same = still_listed == before.children.len() && previous.record == self.record;
+        let mut is_same = still_listed == before.children.len() && previous.record == self.record;
         for ChildSlot { name, previous, current } in self.children {
             if previous == current {
                 continue;
             }
-            same = false;
+            is_same = false;
             match current {
                 Some(child) => below.insert(name, child),
                 None => below.remove(&name),
             }
         }
-        if same { Child(previous.clone()) } else { Child(Arc::new(Znode::new(self.record, below))) }
+        if is_same { Child(previous.clone()) } else { Child(Arc::new(Znode::new(self.record, below))) }
     }
 }

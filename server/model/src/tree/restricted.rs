@@ -49,20 +49,20 @@ fn restrict(full: &Child, rules: &impl TreeRules, earlier: Option<(&Child, &Chil
     let none = Znode::default();
     let before = earlier.map_or(&none, |(before, _)| before.znode());
     for change in before.child_map().diff(znode.child_map()) {
-        let (name, was, is): (&Name, Option<&Child>, Option<&Child>) = match change {
-            DiffItem::Add(name, is) => (name, None, Some(is)),
-            DiffItem::Update { old: (_, was), new: (name, is) } => (name, Some(was), Some(is)),
-            DiffItem::Remove(name, was) => (name, Some(was), None),
+        let (name, old, new): (&Name, Option<&Child>, Option<&Child>) = match change {
+            DiffItem::Add(name, new) => (name, None, Some(new)),
+            DiffItem::Update { old: (_, old), new: (name, new) } => (name, Some(old), Some(new)),
+            DiffItem::Remove(name, old) => (name, Some(old), None),
         };
-        let visible = is.and_then(|is| match rules.of_child(name) {
+        let visible = new.and_then(|new| match rules.of_child(name) {
             Some(rules) => restrict(
-                is,
+                new,
                 &rules,
-                was.zip(earlier.and_then(|(_, restricted)| restricted.0.child_map().get(name))),
+                old.zip(earlier.and_then(|(_, restricted)| restricted.0.child_map().get(name))),
             ),
-            None => Some(is.clone()),
+            None => Some(new.clone()),
         });
-        is_shared &= visible.as_ref() == is;
+        is_shared &= visible.as_ref() == new;
         match visible {
             _ if below.children.get(name) == visible.as_ref() => {}
             Some(visible) => below.insert(name.clone(), visible),

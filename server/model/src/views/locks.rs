@@ -14,10 +14,10 @@ use crate::revision::Revision;
 
 /// How a lock was recognised, as a sentence. Empty if there is none at the path.
 pub fn lock_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
-    revision.lock(path).map(|lock| lock.recipe.because()).unwrap_or_default()
+    revision.lock(path).map(|lock| lock.recipe.detection_reason()).unwrap_or_default()
 }
 
-/// The lock at a path, with at most so many holders and as many waiters.
+/// The lock at a path, with at most `max_members` holders and as many waiters.
 pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option<Lock> {
     let lock = revision.lock(path)?;
     let directory = revision.full_directory(path)?;
@@ -80,7 +80,6 @@ fn lease_finding(revision: &Revision, lock: &DetectedLock, directory: &Directory
     Some(lock_finding(directory.path, code, Severity::Info, sentence, vec![holder]))
 }
 
-/// A contender of a lock.
 pub fn lock_member(revision: &Revision, lock: &ZnodePath, path: &ZnodePath) -> Option<Member> {
     let directory = revision.full_directory(lock)?;
     revision.visible_member(revision.lock(lock)?.rule.member(&directory, path)?)

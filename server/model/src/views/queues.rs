@@ -13,7 +13,7 @@ use crate::tree::{Name, Tree, Znode};
 
 /// How a queue was recognised, as a sentence. Empty if there is none at the path.
 pub fn queue_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
-    revision.queue(path).map(|queue| queue.recipe.because()).unwrap_or_default()
+    revision.queue(path).map(|queue| queue.recipe.detection_reason()).unwrap_or_default()
 }
 
 pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {

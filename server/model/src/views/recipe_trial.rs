@@ -6,14 +6,20 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::recipe::{RecipeTrial, TrialMatch};
 
 use super::znodes::recipe;
-use crate::members::{Declarations, Declared, DeclaredError, Directory, MemberIndex, MemberIndexes, Members};
-use crate::recipes::{Detected, detect};
+use crate::members::{
+    DeclarationError, Declarations, DeclaredRecipe, Directory, MemberIndex, MemberIndexes, Members,
+};
+use crate::recipes::{Detection, detect};
 use crate::revision::Revision;
 use crate::saturating_u32;
 
 /// Tries a declaration on its own. Visits only subtrees that its path can match. `toml` is the declaration as it is written in the
 /// configuration.
-pub fn trial(revision: &Revision, declared: Declared, toml: String) -> Result<RecipeTrial, DeclaredError> {
+pub fn trial(
+    revision: &Revision,
+    declared: DeclaredRecipe,
+    toml: String,
+) -> Result<RecipeTrial, DeclarationError> {
     const MAX_MATCHES: usize = 10;
     let declarations = Declarations::default().with(declared)?;
     let mut trial = RecipeTrial { toml, ..RecipeTrial::default() };
@@ -56,12 +62,12 @@ fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
         };
     }
     match detect(&Directory::at(&revision.tree, &indexes, path)?)? {
-        Detected::Lock(lock) => lock.recipe.hands_off,
-        Detected::Queue(queue) => queue.recipe.hands_off,
+        Detection::Lock(lock) => lock.recipe.hands_off,
+        Detection::Queue(queue) => queue.recipe.hands_off,
     }
 }
 
-fn match_directory(revision: &Revision, declared: &Arc<Declared>, path: &ZnodePath) -> TrialMatch {
+fn match_directory(revision: &Revision, declared: &Arc<DeclaredRecipe>, path: &ZnodePath) -> TrialMatch {
     const MAX_HOLDERS: usize = 3;
     let tree = &revision.tree;
     let mut found = TrialMatch { path: path.clone(), today: recipe(revision, path), ..TrialMatch::default() };
@@ -72,11 +78,11 @@ fn match_directory(revision: &Revision, declared: &Arc<Declared>, path: &ZnodePa
     found.members = saturating_u32(members);
     found.others = saturating_u32(directory.znode.child_count().saturating_sub(members));
     match detect(&directory) {
-        Some(Detected::Lock(lock)) if lock.recipe.declared.is_some() => {
+        Some(Detection::Lock(lock)) if lock.recipe.declared.is_some() => {
             found.waiting = lock.counts.blocked;
             found.holders = lock.rule.holders(&directory, MAX_HOLDERS);
         }
-        Some(Detected::Queue(queue)) if queue.recipe.declared.is_some() => found.waiting = queue.depth,
+        Some(Detection::Queue(queue)) if queue.recipe.declared.is_some() => found.waiting = queue.depth,
         _ => {}
     }
     found

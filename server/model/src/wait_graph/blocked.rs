@@ -25,7 +25,7 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
         first_waiters.push(nodes);
         nodes += lock.waiters.len();
     }
-    let reachable = Reachable::of(&graph(input, &first_waiters, nodes), sessions + locks);
+    let reachable = Reachability::of(&graph(input, &first_waiters, nodes), sessions + locks);
     // In a cycle a session can reach its own waiters, but it does not block itself.
     let own = |session: usize| {
         let waiters = input.sessions[session].waits.iter().map(|(lock, index)| first_waiters[*lock] + index);
@@ -68,14 +68,14 @@ fn graph(input: &WaitInput, first_waiters: &[usize], nodes: usize) -> Graph {
 }
 
 /// The number of waiters that can be reached from each node.
-struct Reachable {
+struct Reachability {
     /// The strongly connected component of each node.
     component: Vec<usize>,
     /// The number for each component, including its own waiters.
     waiters: Vec<usize>,
 }
 
-impl Reachable {
+impl Reachability {
     /// The nodes from `first_waiter` on are waiters.
     fn of(graph: &Graph, first_waiter: usize) -> Self {
         // A component comes after those that can be reached from it.

@@ -19,7 +19,7 @@ pub(super) struct TrackedDeadlock {
     pub(super) deadlock: Deadlock,
     /// The znodes by which it is recognised in the next revision.
     pub(super) links: Vec<DeadlockLink>,
-    /// Since when it exists, by the console's clock.
+    /// When it began, by the console's clock.
     pub(super) since: Timestamp,
     /// The indexes of all sessions that wait for each other, not only of those in the cycle.
     pub(super) sessions: Vec<usize>,

@@ -4,8 +4,8 @@ use zooscope_model::{Restoration, Revision, SavedZnode, acl_tree, plan_restore, 
 use zooscope_protocol::action::{Batch, Restore, SetAcl};
 use zooscope_protocol::{AclEntry, Action, Plan, RefusalCode, Step, Target, Zxid};
 
-use crate::fixture_tree::{TestTree, at};
 use crate::item_plans::try_plan;
+use crate::test_tree::{TestTree, at};
 
 const HASH: &str = "xQJmxLMiHGwaqBvst5y6rkB6HQs=";
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::{Confidence, LockKind};
 
-use crate::fixture_tree::{TestTree, at, watches};
+use crate::test_tree::{TestTree, at, watches};
 
 /// Adds a contender for each session, and returns their paths.
 fn add_contenders(zk: &mut TestTree, sessions: &[i64]) -> Vec<String> {
@@ -55,7 +55,7 @@ fn unknown_lock_is_found_by_its_watches() {
 }
 
 #[test]
-fn members_without_queue_are_no_lock() {
+fn members_without_queue_are_not_a_lock() {
     let mut zk = TestTree::default();
     let members = add_contenders(&mut zk, &[1, 2, 3]);
     let revision = zk.revision();

@@ -5,7 +5,7 @@ use zooscope_protocol::ChildRange;
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::znode::ChildSort;
 
-use crate::fixture_tree::{TestTree, at};
+use crate::test_tree::{TestTree, at};
 
 fn names(list: &ChildList) -> Vec<&str> {
     list.rows.iter().map(|child| child.name.as_str()).collect()
@@ -30,13 +30,13 @@ fn paged_names(revision: &Revision, range: &ChildRange) -> Vec<String> {
 
 #[test]
 fn children_are_sorted_in_each_order() {
-    let mut built = TestTree::default();
-    built.create("/d/node10", 0, b"1234567");
-    built.create("/d/b-9", 0, b"");
-    built.create("/d/a/x/y", 0, b"12");
-    built.create("/d/a/z", 0, b"");
-    built.create("/d/other", 0, b"123");
-    let revision = built.revision();
+    let mut zk = TestTree::default();
+    zk.create("/d/node10", 0, b"1234567");
+    zk.create("/d/b-9", 0, b"");
+    zk.create("/d/a/x/y", 0, b"12");
+    zk.create("/d/a/z", 0, b"");
+    zk.create("/d/other", 0, b"123");
+    let revision = zk.revision();
     for (sort, expected) in [
         (ChildSort::Name, ["a", "b-9", "node10", "other"]),
         (ChildSort::Number, ["b-9", "node10", "a", "other"]),
@@ -57,24 +57,24 @@ fn children_are_sorted_in_each_order() {
 
 #[test]
 fn page_continues_after_a_deleted_child() {
-    let mut built = TestTree::default();
+    let mut zk = TestTree::default();
     for (name, size) in [("a", 1), ("b", 3), ("c", 2)] {
-        built.create(&format!("/d/{name}"), 0, &vec![0; size]);
+        zk.create(&format!("/d/{name}"), 0, &vec![0; size]);
     }
     let by_size = range(ChildSort::Size, 2);
-    let next = views::children_after(&built.revision(), &by_size, None).unwrap().next;
-    built.delete("/d/c");
-    let rest = views::children_after(&built.revision(), &by_size, next.as_deref()).unwrap();
+    let next = views::children_after(&zk.revision(), &by_size, None).unwrap().next;
+    zk.delete("/d/c");
+    let rest = views::children_after(&zk.revision(), &by_size, next.as_deref()).unwrap();
     assert_eq!((rest.rows[0].name.as_str(), rest.rows.len(), rest.next), ("a", 1, None));
 }
 
 #[test]
 fn range_is_centred_on_a_child() {
-    let mut built = TestTree::default();
+    let mut zk = TestTree::default();
     for number in 0..20 {
-        built.create(&format!("/d/n{number:02}"), 0, &vec![b'x'; 300 + number]);
+        zk.create(&format!("/d/n{number:02}"), 0, &vec![b'x'; 300 + number]);
     }
-    let revision = built.revision();
+    let revision = zk.revision();
     let around = |sort, name: &str| {
         let range = ChildRange { around: Some(name.to_owned()), values: true, ..range(sort, 4) };
         views::children(&revision, &range)
@@ -89,11 +89,11 @@ fn range_is_centred_on_a_child() {
 
 #[test]
 fn large_directories_are_sorted_by_name() {
-    let mut built = TestTree::default();
+    let mut zk = TestTree::default();
     for number in 0..=ChildSort::MAX_CHILDREN {
-        built.create(&format!("/d/{number:06}"), 0, b"");
+        zk.create(&format!("/d/{number:06}"), 0, b"");
     }
-    let revision = built.revision();
+    let revision = zk.revision();
     let newest = range(ChildSort::Created, 1);
     let list = views::children(&revision, &newest);
     assert_eq!((list.sort, names(&list)), (ChildSort::Name, vec!["000000"]));

@@ -6,9 +6,9 @@ use zooscope_protocol::{
     Action, DeadLetterOrigin, Item, Plan, QueueKind, RefusalCode, Step, Timestamp, Zxid,
 };
 
-use crate::fixture_tree::{TestTree, at, hex};
+use crate::fixture::Fixture;
 use crate::item_plans::{item, target, try_plan};
-use crate::recorded::Recorded;
+use crate::test_tree::{TestTree, at, hex};
 
 fn move_item(revision: &Revision, item: &Item, to: Option<&str>) -> Result<Plan, RefusalCode> {
     let to = to.map(at);
@@ -38,7 +38,7 @@ fn with_dead_letter(origin: &str, prefix: &str) -> TestTree {
 
 #[test]
 fn dead_letter_plan_stores_origin() {
-    let recorded = Recorded::tree("kazoo-2.11-locking-queue").revision;
+    let recorded = Fixture::tree("kazoo-2.11-locking-queue").revision;
     let queue = at("/r/kazoo-2.11/lqueue");
     let free = item(&recorded, queue.as_str(), 1);
     let plan = move_item(&recorded, &free, None).unwrap();

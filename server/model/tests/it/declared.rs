@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use zooscope_model::{
-    Catalog, Declarations, Declared, Record, Revision, Tree, built_in_recipes, plan, views,
+    Catalog, Declarations, DeclaredRecipe, Record, Revision, Tree, built_in_recipes, plan, views,
 };
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
@@ -14,9 +14,9 @@ use zooscope_protocol::{
     Stat, Step, Target, Timestamp, ZnodePath, Zxid,
 };
 
+use crate::fixture::{Fixture, info};
 use crate::properties::{apply, assert_counts_match_members, change};
-use crate::recorded::{Recorded, info};
-use crate::restricted::ByName;
+use crate::restricted::NameRules;
 
 pub(crate) fn declaration(name: &str, path: &str, kind: DeclaredKind, members: &str) -> Declaration {
     Declaration {
@@ -33,7 +33,8 @@ pub(crate) fn declaration(name: &str, path: &str, kind: DeclaredKind, members: &
 }
 
 pub(crate) fn declarations(all: impl IntoIterator<Item = Declaration>) -> Arc<Declarations> {
-    let with = |declarations: Declarations, one| declarations.with(Declared::new(one).unwrap()).unwrap();
+    let with =
+        |declarations: Declarations, one| declarations.with(DeclaredRecipe::new(one).unwrap()).unwrap();
     Arc::new(all.into_iter().fold(Declarations::default(), with))
 }
 
@@ -106,16 +107,16 @@ fn invalid_declaration_names_its_key() {
         (|d| d.identity = IdentityDecoder::Json("owner".into()), "identity"),
     ];
     let right = declaration("a", "/app/*", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
-    Declared::new(right.clone()).unwrap();
+    DeclaredRecipe::new(right.clone()).unwrap();
     for (change, key) in cases {
         let mut wrong = right.clone();
         change(&mut wrong);
-        let error = Declared::new(wrong.clone()).expect_err(key);
+        let error = DeclaredRecipe::new(wrong.clone()).expect_err(key);
         assert_eq!(error.key(), key, "{wrong:?}: {error}");
         assert!(error.to_string().len() > 20 && !error.to_string().contains('\n'), "{error}");
     }
-    let twice = Declarations::default().with(Declared::new(right.clone()).unwrap()).unwrap();
-    assert_eq!(twice.with(Declared::new(right).unwrap()).unwrap_err().key(), "name");
+    let twice = Declarations::default().with(DeclaredRecipe::new(right.clone()).unwrap()).unwrap();
+    assert_eq!(twice.with(DeclaredRecipe::new(right).unwrap()).unwrap_err().key(), "name");
 }
 
 #[test]
@@ -328,7 +329,7 @@ fn unsafe_declaration_refuses_actions() {
 
 #[test]
 fn likely_lock_is_released_once_declared() {
-    let recorded = Recorded::tree("rust-zookeeper-client-shared");
+    let recorded = Fixture::tree("rust-zookeeper-client-shared");
     let lock = views::lock_paths(&recorded.revision, "", LockSort::Path).remove(0);
     let before = views::lock(&recorded.revision, &lock, 10).unwrap();
     assert_eq!(before.confidence, Confidence::Likely);
@@ -353,18 +354,19 @@ fn likely_lock_is_released_once_declared() {
 
 #[test]
 fn trial_shows_matches_without_changes() {
-    let recorded = Recorded::tree("kazoo-2.11-lock");
+    let recorded = Fixture::tree("kazoo-2.11-lock");
     let lock = views::lock_paths(&recorded.revision, "", LockSort::Path).remove(0);
     let parent = lock.parent().unwrap();
     let ours = declaration("ours", &format!("{parent}/*"), DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
-    let trial = views::trial(&recorded.revision, Declared::new(ours).unwrap(), "as TOML".to_owned()).unwrap();
+    let trial =
+        views::trial(&recorded.revision, DeclaredRecipe::new(ours).unwrap(), "as TOML".to_owned()).unwrap();
     assert_eq!((trial.paths, trial.recognised, trial.toml.as_str()), (1, 1, "as TOML"));
     let found = &trial.matches[0];
     assert_eq!((&found.path, found.members, found.others, found.waiting), (&lock, 3, 0, 2));
     assert_eq!(found.holders, views::lock(&recorded.revision, &lock, 10).unwrap().holders);
     assert_eq!(found.today.as_ref().unwrap().to_string(), "kazoo.Lock or kazoo.Election or kazoo.WriteLock");
     let none = declaration("none", "/nowhere/*", DeclaredKind::Mutex, ".*");
-    let trial = views::trial(&recorded.revision, Declared::new(none).unwrap(), String::new()).unwrap();
+    let trial = views::trial(&recorded.revision, DeclaredRecipe::new(none).unwrap(), String::new()).unwrap();
     assert_eq!((trial.paths, trial.matches.len()), (0, 0));
 }
 
@@ -382,7 +384,7 @@ fn trial_warns_of_other_systems() {
     let brokers = || declaration("brokers", "/kafka/*/ids", DeclaredKind::Group, ".*");
     for declared in [Arc::default(), declarations([brokers()])] {
         let live = revision(tree(&znodes), declared);
-        let trial = views::trial(&live, Declared::new(brokers()).unwrap(), String::new()).unwrap();
+        let trial = views::trial(&live, DeclaredRecipe::new(brokers()).unwrap(), String::new()).unwrap();
         assert_eq!((trial.paths, trial.protected), (2, 1), "{trial:?}");
         let (ids, ours) = (&trial.matches[0], &trial.matches[1]);
         assert_eq!((ids.path.as_str(), ours.path.as_str()), ("/kafka/brokers/ids", "/kafka/locks/ids"));
@@ -402,8 +404,8 @@ fn trial_ignores_hidden_znodes() {
         ("/l/secret/a", 3, "eve"),
     ];
     let live = revision(tree(&znodes), Arc::default());
-    let group = Declared::new(declaration("g", "/l/*", DeclaredKind::Group, ".*")).unwrap();
-    let rules = ByName { hidden: "secret", ..ByName::default() };
+    let group = DeclaredRecipe::new(declaration("g", "/l/*", DeclaredKind::Group, ".*")).unwrap();
+    let rules = NameRules { hidden: "secret", ..NameRules::default() };
     let visible = Revision::restricted(&Arc::new(live), &rules, None);
     let trial = views::trial(&visible, group, String::new()).unwrap();
     assert_eq!((trial.paths, trial.recognised), (1, 1), "{trial:?}");
@@ -424,14 +426,14 @@ fn empty_lock_is_forgotten_with_its_declaration() {
 #[test]
 fn built_in_recipes_include_recorded_ones() {
     let known = built_in_recipes();
-    for file in Recorded::files() {
+    for file in Fixture::files() {
         for folder in ["trees", "not-locks"] {
             if !std::fs::exists(format!("{}/tests/fixtures/{folder}/{file}.json", env!("CARGO_MANIFEST_DIR")))
                 .unwrap()
             {
                 continue;
             }
-            let recorded = if folder == "trees" { Recorded::tree(&file) } else { Recorded::not_lock(&file) };
+            let recorded = if folder == "trees" { Fixture::tree(&file) } else { Fixture::not_lock(&file) };
             let revision = &recorded.revision;
             let locks = views::lock_paths(revision, "", LockSort::Path).into_iter().map(|path| {
                 let lock = views::lock(revision, &path, 0).unwrap();
@@ -501,7 +503,7 @@ proptest! {
         let revision = revision(tree, declarations);
         assert_counts_match_members(&revision);
         for declaration in revision.declarations().iter() {
-            let trial = views::trial(&revision, Declared::new(declaration.clone()).unwrap(), String::new()).unwrap();
+            let trial = views::trial(&revision, DeclaredRecipe::new(declaration.clone()).unwrap(), String::new()).unwrap();
             prop_assert!(trial.recognised <= trial.paths);
         }
         zooscope_model::deadlocks(&revision);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use zooscope_model::{Revision, plan, views};
 use zooscope_protocol::{Action, ClientInfo, Finding, FindingSubject, Severity, Target, Timestamp};
 
-use crate::fixture_tree::{TestTree, after_seconds, at, client_report, guid, hex};
-use crate::recorded::Recorded;
+use crate::fixture::Fixture;
+use crate::test_tree::{TestTree, after_seconds, at, client_report, guid, hex};
 
 pub(crate) fn findings(revision: &Revision) -> Vec<Finding> {
     views::findings(revision, None, usize::MAX).rows
@@ -19,7 +19,7 @@ pub(crate) fn find(revision: &Revision, code: &str) -> Option<Finding> {
     found.pop()
 }
 
-pub(crate) fn expect(revision: &Revision, code: &str) -> Finding {
+pub(crate) fn expect_finding(revision: &Revision, code: &str) -> Finding {
     find(revision, code).unwrap_or_else(|| panic!("no {code} in {:?}", findings(revision)))
 }
 
@@ -40,8 +40,8 @@ fn recorded_trees_have_no_false_findings() {
         ("kazoo-2.11-lock-nonephemeral", "persistent_contender"),
         ("kazoo-2.11-lock-self-deadlock", "self_wait"),
     ];
-    for file in Recorded::files() {
-        let revision = one_second_later(Recorded::named(&file).revision);
+    for file in Fixture::files() {
+        let revision = one_second_later(Fixture::named(&file).revision);
         let codes: Vec<String> = findings(&revision)
             .into_iter()
             // The clients waited until the tree was recorded.
@@ -94,7 +94,7 @@ fn long_held_lock_is_reported_by_thresholds() {
     assert_eq!(severity(305), Some(Severity::Warn));
     assert_eq!(severity(605), Some(Severity::Critical));
     let sentences = [100, 101].map(|seconds| {
-        expect(&now.tick(Timestamp(now.at.0 + seconds * 1_000)).unwrap(), "held_long").sentence
+        expect_finding(&now.tick(Timestamp(now.at.0 + seconds * 1_000)).unwrap(), "held_long").sentence
     });
     assert_eq!(sentences[0], sentences[1], "the sentence does not change every second");
     assert!(
@@ -115,7 +115,7 @@ fn long_waiter_is_reported_but_no_candidate() {
     let now = zk.revision();
     assert_eq!(find(&now.tick(Timestamp(now.at.0 + 5_000)).unwrap(), "waiting_long"), None);
     let later = now.tick(Timestamp(now.at.0 + 40_000)).unwrap();
-    let finding = expect(&later, "waiting_long");
+    let finding = expect_finding(&later, "waiting_long");
     assert_eq!((finding.severity, &finding.about), (Severity::Warn, &FindingSubject::Lock(at("/l"))));
     assert!(finding.sentence.contains("0x0000000000000002"));
     assert_eq!(views::lock(&later, &at("/l"), 1).unwrap().findings, [finding]);
@@ -125,18 +125,18 @@ fn long_waiter_is_reported_but_no_candidate() {
 fn leaked_kazoo_contender_is_reported() {
     let mut zk = TestTree::default();
     zk.kazoo("/two", &[1, 1]);
-    assert_eq!(expect(&zk.revision(), "self_wait").severity, Severity::Warn);
+    assert_eq!(expect_finding(&zk.revision(), "self_wait").severity, Severity::Warn);
     assert_eq!(find(&zk.revision(), "leaked_contender"), None);
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/leak/{}__lock__0000000000", hex(5)), 1);
     zk.ephemeral(&format!("/leak/{}__lock__0000000001", hex(5)), 1);
-    assert_eq!(expect(&zk.revision(), "leaked_contender").severity, Severity::Critical);
+    assert_eq!(expect_finding(&zk.revision(), "leaked_contender").severity, Severity::Critical);
     assert_eq!(find(&zk.revision(), "self_wait"), None);
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/wait/{}__lock__0000000000", hex(1)), 1);
     zk.ephemeral(&format!("/wait/{}__lock__0000000001", hex(5)), 2);
     zk.ephemeral(&format!("/wait/{}__lock__0000000002", hex(5)), 2);
-    assert_eq!(expect(&zk.revision(), "leaked_contender").severity, Severity::Warn);
+    assert_eq!(expect_finding(&zk.revision(), "leaked_contender").severity, Severity::Warn);
     zk.delete(&format!("/wait/{}__lock__0000000002", hex(5)));
     zk.ephemeral(&format!("/wait/{}__lock__0000000003", hex(6)), 2);
     assert_eq!(findings(&zk.revision()), [], "two threads wait");
@@ -174,7 +174,7 @@ fn long_leadership_is_not_critical() {
     add_past_contenders(&mut zk, "/l", 10);
     zk.kazoo("/l", &[1, 2]);
     let after = |seconds: i64| {
-        expect(&zk.revision().tick(Timestamp(zk.now().0 + seconds * 1_000)).unwrap(), "held_long")
+        expect_finding(&zk.revision().tick(Timestamp(zk.now().0 + seconds * 1_000)).unwrap(), "held_long")
     };
     assert_eq!((after(700).severity, after(40_000).severity), (Severity::Critical, Severity::Warn));
     assert!(after(700).sentence.ends_with("Other clients are waiting."));
@@ -185,12 +185,12 @@ fn disconnected_holder_is_reported_with_its_end() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2]);
     let now = zk.revision();
-    let with = |connected| {
+    let finding_with = |connected| {
         let client = ClientInfo { connected, expires: Some(Timestamp(0)), ..ClientInfo::default() };
         find(&now.with_session_report(Arc::new(client_report(1, client)), now.at), "holder_disconnected")
     };
-    assert_eq!((with(None), with(Some(true))), (None, None));
-    let finding = with(Some(false)).unwrap();
+    assert_eq!((finding_with(None), finding_with(Some(true))), (None, None));
+    let finding = finding_with(Some(false)).unwrap();
     assert_eq!(finding.severity, Severity::Info);
     assert!(finding.sentence.contains("1970-01-01 00:00:00 UTC"), "{}", finding.sentence);
 }
@@ -209,7 +209,7 @@ fn old_persistent_lease_is_possibly_abandoned() {
     assert_eq!(find(&revision, "possibly_abandoned"), None);
     // Only the time changes, and nobody waits.
     let later = revision.tick(Timestamp(zk.now().0 + 60_000)).unwrap();
-    let finding = expect(&later, "possibly_abandoned");
+    let finding = expect_finding(&later, "possibly_abandoned");
     let lease = views::lock(&later, &at("/s"), 9).unwrap().holders.remove(0);
     assert_eq!((finding.severity, &finding.members), (Severity::Info, &vec![lease.path.clone()]));
     assert!(
@@ -242,7 +242,7 @@ fn left_over_directories_are_counted_in_one_finding() {
     assert_eq!(find(&zk.revision(), "left_over_directories"), None, "they are too new");
     zk.advance(2 * 86_400);
     let now = zk.revision();
-    let finding = expect(&now, "left_over_directories");
+    let finding = expect_finding(&now, "left_over_directories");
     assert_eq!(
         (finding.severity, &finding.about),
         (Severity::Info, &FindingSubject::Directory(at("/locks")))
@@ -276,10 +276,10 @@ fn stalled_queue_has_no_consumer() {
     let now = after_seconds(zk.revision(), 290);
     assert_eq!(find(&now, "no_consumer"), None);
     let now = after_seconds(now, 15);
-    let finding = expect(&now, "no_consumer");
+    let finding = expect_finding(&now, "no_consumer");
     assert!(finding.sentence.contains("queue-0000000000"));
     assert_eq!(
-        expect(&after_seconds(now, 1), "no_consumer"),
+        expect_finding(&after_seconds(now, 1), "no_consumer"),
         finding,
         "the sentence does not change every second"
     );
@@ -300,7 +300,9 @@ fn first_item_that_stays_is_stuck() {
     zk.delete("/q/queue-0000000001");
     now = now.next(zk.tree.clone(), now.info.clone(), now.at);
     let now = after_seconds(now, 110);
-    assert!(expect(&now, "stuck_head").sentence.starts_with("queue-0000000000 has been the first item"));
+    assert!(
+        expect_finding(&now, "stuck_head").sentence.starts_with("queue-0000000000 has been the first item")
+    );
 }
 
 #[test]
@@ -331,7 +333,7 @@ fn stalled_clickhouse_queue_has_advice() {
     zk.delete("/t/replicas/r/queue/queue-0000000001");
     let now = after_seconds(now.next(zk.tree.clone(), now.info.clone(), now.at), 350);
     for code in ["no_consumer", "stuck_head"] {
-        let finding = expect(&now, code);
+        let finding = expect_finding(&now, code);
         assert_eq!(finding.severity, Severity::Info);
         assert!(finding.sentence.contains("Use SYSTEM SYNC REPLICA"), "{}", finding.sentence);
         assert!(
@@ -358,7 +360,7 @@ fn orphaned_mark_is_reported_when_it_stays() {
         (None, None)
     );
     let later = after_seconds(zk.revision(), 5);
-    assert_eq!(expect(&later, "taken_orphan").members, [at("/q-locks/queue-0000000000")]);
+    assert_eq!(expect_finding(&later, "taken_orphan").members, [at("/q-locks/queue-0000000000")]);
     zk.delete("/q-locks/queue-0000000000");
     zk.ephemeral("/q-locks/queue-0000000000", 8);
     let marked_again = later.next(zk.tree.clone(), later.info.clone(), later.at);
@@ -384,14 +386,14 @@ fn item_of_disconnected_consumer_is_reported() {
     zk.create("/q/entries/entry-100-0000000000", 0, b"job");
     zk.ephemeral("/q/taken/entry-100-0000000000", 7);
     let now = zk.revision();
-    let with = |connected, last: &str, seconds: i64| {
+    let finding_with = |connected, last: &str, seconds: i64| {
         let client = ClientInfo { connected, last_operation: Some(last.to_owned()), ..ClientInfo::default() };
         let time = Timestamp(now.at.0 + seconds * 1_000);
         findings(&now.with_session_report(Arc::new(client_report(7, client)), time)).pop()
     };
-    assert_eq!(with(Some(true), "PING", 10), None);
-    assert!(with(Some(true), "PING", 400).unwrap().sentence.contains("nothing but pings"));
-    let disconnected = [10, 400].map(|seconds| with(Some(false), "PING", seconds).unwrap());
+    assert_eq!(finding_with(Some(true), "PING", 10), None);
+    assert!(finding_with(Some(true), "PING", 400).unwrap().sentence.contains("nothing but pings"));
+    let disconnected = [10, 400].map(|seconds| finding_with(Some(false), "PING", seconds).unwrap());
     assert!(disconnected.iter().all(|finding| finding.sentence.contains("no connection")));
     assert_eq!(disconnected.map(|finding| finding.code), ["taken_idle", "taken_long"]);
 }
@@ -402,25 +404,25 @@ fn growing_item_name_is_reported() {
     put(&mut zk, 0, "job");
     assert_eq!(findings(&zk.revision()), []);
     zk.create("/q/queue-00000000010000000002", 0, &frame("job"));
-    let finding = expect(&zk.revision(), "growing_name");
+    let finding = expect_finding(&zk.revision(), "growing_name");
     assert!(finding.sentence.contains("CURATOR-56"));
     assert_eq!(find(&zk.revision(), "foreign_child"), None, "it is reported once");
     zk.delete("/q/queue-0000000000");
-    assert_eq!(expect(&zk.revision(), "growing_name"), finding, "even if no other item is left");
+    assert_eq!(expect_finding(&zk.revision(), "growing_name"), finding, "even if no other item is left");
     assert_eq!(views::queue(&zk.revision(), &at("/q")).unwrap().depth, 0);
 }
 
 #[test]
 fn semaphore_with_stalled_lease_is_wedged() {
-    let recorded = Recorded::tree("curator-5.7-semaphore-wedged");
+    let recorded = Fixture::tree("curator-5.7-semaphore-wedged");
     let now = after_seconds(recorded.revision, 115);
     assert_eq!(find(&now, "wedged_semaphore"), None, "it may still be granted");
     let now = after_seconds(now, 10);
-    assert_eq!(expect(&now, "wedged_semaphore").severity, Severity::Critical);
+    assert_eq!(expect_finding(&now, "wedged_semaphore").severity, Severity::Critical);
     for file in ["curator-5.7-semaphore", "curator-5.7-semaphore-mutex", "curator-5.7-semaphore-sharedcount"]
     {
         assert_eq!(
-            find(&after_seconds(Recorded::tree(file).revision, 130), "wedged_semaphore"),
+            find(&after_seconds(Fixture::tree(file).revision, 130), "wedged_semaphore"),
             None,
             "{file}"
         );
@@ -466,9 +468,9 @@ fn sequence_end_is_reported_for_lock_or_queue() {
         record.stat.num_children = 2_100_000_000;
         zk.tree.put(&at(path), record);
     }
-    let abouts: Vec<FindingSubject> =
+    let subjects: Vec<FindingSubject> =
         findings(&zk.revision()).into_iter().map(|finding| finding.about).collect();
-    assert_eq!(abouts, [FindingSubject::Lock(at("/l")), FindingSubject::Directory(at("/plain"))]);
+    assert_eq!(subjects, [FindingSubject::Lock(at("/l")), FindingSubject::Directory(at("/plain"))]);
 }
 
 #[test]
@@ -478,13 +480,16 @@ fn growing_queue_is_reported_with_time_until_full() {
     (0..130_000).for_each(|number| put(&mut zk, number));
     let mut now = zk.revision();
     now = after_seconds(now, 2);
-    assert!(!expect(&now, "list_size").sentence.contains("At the current rate"), "the queue does not grow");
+    assert!(
+        !expect_finding(&now, "list_size").sentence.contains("At the current rate"),
+        "the queue does not grow"
+    );
     for second in 0..3 {
         (0..20).for_each(|more| put(&mut zk, 130_000 + second * 20 + more));
         let time = Timestamp(now.at.0 + 1_000);
         now = now.next(zk.tree.clone(), now.info.clone(), time).tick(time).unwrap();
     }
-    let finding = expect(&now, "list_size");
+    let finding = expect_finding(&now, "list_size");
     assert_eq!((finding.severity, finding.about), (Severity::Warn, FindingSubject::Queue(at("/q"))));
     assert!(finding.sentence.ends_with("the limit is reached within an hour."), "{}", finding.sentence);
 }

@@ -3,8 +3,8 @@
 use zooscope_model::{plan, views};
 use zooscope_protocol::{Action, Confidence, Finding, Plan, Refusal, Severity, Target};
 
-use crate::fixture_tree::at;
 use crate::layout_tree::LayoutTree;
+use crate::test_tree::at;
 
 fn foreign(tree: &LayoutTree) -> Finding {
     views::findings(&tree.0, Some("foreign_child"), 9).rows.remove(0)
@@ -18,7 +18,7 @@ fn release(tree: &LayoutTree, lock: &str) -> Result<Plan, Refusal> {
 
 #[test]
 fn contenders_of_several_libraries_share_one_queue() {
-    let mixed = LayoutTree::tree(
+    let mixed = LayoutTree::parse(
         "/l/_c_{A}-lock-0000000000 @1
          /l/_c_{a}-lock-0000000001 @2
          /l/mine-lock-0000000002 @4
@@ -28,7 +28,7 @@ fn contenders_of_several_libraries_share_one_queue() {
                   mine-lock-0000000002>_c_{a}-lock-0000000001 _c_{b}-lock-0000000003>mine-lock-0000000002";
     let names = "curator.InterProcessMutex or go-zookeeper.Lock or zookeeper-client.Lock";
     mixed.check_lock("/l", names, Confidence::Likely, members);
-    let two = LayoutTree::tree("/l/_c_{A}-lock-0000000001 @1\n/l/lock-0000000000 @2");
+    let two = LayoutTree::parse("/l/_c_{A}-lock-0000000001 @1\n/l/lock-0000000000 @2");
     two.check_lock(
         "/l",
         names,
@@ -48,7 +48,7 @@ fn curator_lock_with_foreign_first_child_is_refused() {
         ("zzz", Severity::Info),
         ("lock-config", Severity::Info),
     ] {
-        let tree = LayoutTree::tree(&format!(
+        let tree = LayoutTree::parse(&format!(
             "/l/{first}\n/l/_c_{{a}}-lock-0000000001 @2\n/l/_c_{{b}}-lock-0000000002 @3"
         ));
         assert_eq!(foreign(&tree).severity, severity, "{first}");
@@ -67,11 +67,11 @@ fn curator_lock_with_foreign_first_child_is_refused() {
 #[test]
 fn lock_with_foreign_first_contender_is_refused() {
     let kazoo = |number: u32| {
-        LayoutTree::tree(&format!("/l/{{A}}__lock__0000000001 @1\n/l/_c_{{B}}-lock-{number:010} @2"))
+        LayoutTree::parse(&format!("/l/{{A}}__lock__0000000001 @1\n/l/_c_{{B}}-lock-{number:010} @2"))
     };
     assert!(release(&kazoo(2), "/l").is_ok());
     assert!(release(&kazoo(0), "/l").is_err());
-    let go = LayoutTree::tree("/l/_c_{A}-lock-0000000000 @1\n/l/_c_{B}-lock-0000000001 @2\n/l/note");
+    let go = LayoutTree::parse("/l/_c_{A}-lock-0000000000 @1\n/l/_c_{B}-lock-0000000001 @2\n/l/note");
     assert!(
         release(&go, "/l").unwrap_err().detail.contains("`note`"),
         "go-zookeeper cannot acquire beside it"
@@ -81,7 +81,7 @@ fn lock_with_foreign_first_contender_is_refused() {
 #[test]
 fn foreign_child_explains_known_library_behaviour() {
     let describe = |tree: &str| {
-        let finding = foreign(&LayoutTree::tree(tree));
+        let finding = foreign(&LayoutTree::parse(tree));
         (finding.severity, finding.sentence)
     };
     let native = "/l/x-0000000000000001-0000000005 @1\n/l/";

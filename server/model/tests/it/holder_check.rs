@@ -9,9 +9,9 @@ use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{Action, RefusalCode, SessionId, Target, Timestamp, ZnodePath};
 
 use crate::declared::{declaration, declarations};
-use crate::findings::{expect, find, findings, nth_child};
-use crate::fixture_tree::{TestTree, at, watches};
-use crate::remedies::{codes, evict, release, remedy, with};
+use crate::findings::{expect_finding, find, findings, nth_child};
+use crate::remedies::{codes, evict, release, remedy, with_report};
+use crate::test_tree::{TestTree, at, watches};
 
 /// A lock with three contenders, and their paths. By the layout the first one holds.
 fn contenders() -> (Revision, [String; 3]) {
@@ -22,8 +22,8 @@ fn contenders() -> (Revision, [String; 3]) {
 
 /// The revision after two reports of the servers.
 fn with_reports(revision: &Revision, first: &[(&str, &[i64])], second: &[(&str, &[i64])]) -> Revision {
-    let now = with(revision, watches(revision, "/l", 2, first));
-    with(&now, watches(revision, "/l", 4, second))
+    let now = with_report(revision, watches(revision, "/l", 2, first));
+    with_report(&now, watches(revision, "/l", 4, second))
 }
 
 /// Plans a release. Returns the code of the refusal, or the codes of the warnings about the holder.
@@ -42,7 +42,7 @@ fn release_is_refused_when_holder_waits() {
     assert_eq!(outcome(&now, &first), Err(RefusalCode::HolderWaits));
     assert_eq!(remedy(&now, &at("/l"), RemedyKind::Release).code, Some(RefusalCode::HolderWaits));
     assert_eq!(evict(&now, 1).unwrap_err().code, RefusalCode::HolderWaits);
-    assert_eq!(expect(&now, "holder_waits").members, [at(&first)]);
+    assert_eq!(expect_finding(&now, "holder_waits").members, [at(&first)]);
     assert_eq!(findings(&now).len(), 1, "missing watches are not reported");
 
     let ours = declaration("ours", "/l", DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
@@ -52,7 +52,7 @@ fn release_is_refused_when_holder_waits() {
 }
 
 #[test]
-fn leftover_watch_of_holder_is_no_wait() {
+fn leftover_watch_of_holder_is_not_a_wait() {
     let (now, [first, second, _]) = contenders();
     // Another thread of the holder's client waited for the second contender and timed out.
     let watched: &[(&str, &[i64])] = &[(&first, &[2]), (&second, &[3, 1])];
@@ -85,7 +85,7 @@ fn plan_warns_if_watches_are_not_reported() {
     let (now, [first, ..]) = contenders();
     let mut silent = watches(&now, "/l", 2, &[]);
     silent.watches.values_mut().for_each(|watches| watches.complete = false);
-    let now = with(&now, silent);
+    let now = with_report(&now, silent);
     assert_eq!(outcome(&now, &first), Ok(vec!["holder_unchecked".to_owned()]));
     let release = release(&now, &first).unwrap().action;
     assert_eq!(
@@ -116,7 +116,7 @@ fn only_contended_locks_need_watches() {
     assert_eq!(unchecked(&now, &evict, now.at), [at("/l"), at("/other")]);
 
     let first = nth_child(&zk, "/l", 0);
-    let later = with(&now, watches(&now, "/l", 2, &[(&first, &[2])]));
+    let later = with_report(&now, watches(&now, "/l", 2, &[(&first, &[2])]));
     assert_eq!(unchecked(&later, &target("/l"), later.at), []);
     assert_eq!(
         unchecked(&later, &target("/l"), Timestamp(later.at.0 + 1)),
@@ -124,6 +124,6 @@ fn only_contended_locks_need_watches() {
         "the report is too old"
     );
     // The second contender was created during the report, so it may not have set its watch yet.
-    let early = with(&now, watches(&now, "/l", -5, &[]));
+    let early = with_report(&now, watches(&now, "/l", -5, &[]));
     assert_eq!(unchecked(&early, &target("/l"), Timestamp(0)), [at("/l")]);
 }

@@ -3,35 +3,38 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zooscope_model::{Declared, Record, Revision, Tree, view_content};
+use zooscope_model::{DeclaredRecipe, Record, Revision, Tree, view_content};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{ClusterStatus, Content, Declaration, Stat, Timestamp, View, ZnodePath, Zxid};
 
 use crate::declared::{declaration, declarations};
-use crate::recorded::info;
+use crate::fixture::info;
 
-fn refused(change: impl Fn(&mut Declaration)) -> bool {
-    let mut one = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
-    change(&mut one);
+fn is_refused(change: impl Fn(&mut Declaration)) -> bool {
+    let mut recipe = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
+    change(&mut recipe);
     let start = Instant::now();
-    let refused = Declared::new(one).is_err();
+    let is_refused = DeclaredRecipe::new(recipe).is_err();
     assert!(start.elapsed() < Duration::from_secs(2), "the validation is slow");
-    refused
+    is_refused
 }
 
 #[test]
 fn large_regular_expressions_are_refused() {
-    assert!(!refused(|_| {}));
-    assert!(refused(|one| one.members = format!("{}-(?<sequence>\\d+)", "a".repeat(64 * 1024))), "64 KiB");
-    assert!(refused(|one| one.readers = Some("a".repeat(64 * 1024))), "64 KiB");
+    assert!(!is_refused(|_| {}));
+    assert!(
+        is_refused(|recipe| recipe.members = format!("{}-(?<sequence>\\d+)", "a".repeat(64 * 1024))),
+        "64 KiB"
+    );
+    assert!(is_refused(|recipe| recipe.readers = Some("a".repeat(64 * 1024))), "64 KiB");
     // Short texts that are large when compiled.
     for large in [
         r"((\w{50}){50}){50}(?<sequence>\d+)",
         r"\w{1000}{1000}(?<sequence>\d+)",
         r"(?:\pL{500}){500}(?<sequence>\d+)",
     ] {
-        assert!(refused(|one| one.members = large.to_owned()), "{large}");
+        assert!(is_refused(|recipe| recipe.members = large.to_owned()), "{large}");
     }
     // Engines with linear time do not support these.
     for unsupported in [
@@ -40,9 +43,12 @@ fn large_regular_expressions_are_refused() {
         r"(?<!b)(?<sequence>\d+)",
         r"(?>a*)(?<sequence>\d+)",
     ] {
-        assert!(refused(|one| one.members = unsupported.to_owned()), "{unsupported}");
+        assert!(is_refused(|recipe| recipe.members = unsupported.to_owned()), "{unsupported}");
     }
-    assert!(refused(|one| one.path = format!("/{}", "**/".repeat(30_000))), "a path with many stars");
+    assert!(
+        is_refused(|recipe| recipe.path = format!("/{}", "**/".repeat(30_000))),
+        "a path with many stars"
+    );
 }
 
 /// A tree with one member in `/d`.
@@ -98,7 +104,7 @@ fn hostile_data_is_decoded_safely() {
     let zstd = [&[0x28, 0xb5, 0x2f, 0xfd, 0xe0][..], &[0xff; 4_096]].concat();
     let java = [&[0xac, 0xed, 0, 5][..], b"sr\x00\x11java.util.HashMap"].concat();
     let pickle = b"\x80\x04c__builtin__\neval\n".to_vec();
-    let datas = [
+    let payloads = [
         deep("[", 1_000_000),
         deep("{\"a\":", 200_000),
         deep("[[[", 300_000),
@@ -117,7 +123,7 @@ fn hostile_data_is_decoded_safely() {
     ] {
         let mut declared = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
         declared.identity = identity;
-        for data in &datas {
+        for data in &payloads {
             let start = Instant::now();
             let content = view(tree_with_member("n-1", data), &declared);
             let json = serde_json::to_string(&content).unwrap();

@@ -7,8 +7,8 @@ use zooscope_protocol::{
     ZnodePath, Zxid,
 };
 
-use crate::fixture_tree::{at, client_report};
-use crate::recorded::{Recorded, info};
+use crate::fixture::{Fixture, info};
+use crate::test_tree::{at, client_report};
 
 pub(crate) fn item(revision: &Revision, queue: &str, index: usize) -> Item {
     views::items(revision, &at(queue), index, 1).unwrap().remove(0)
@@ -26,10 +26,10 @@ fn requeue(
     revision: &Revision,
     queue: &str,
     index: usize,
-    with: impl Fn(&mut Requeue),
+    change: impl Fn(&mut Requeue),
 ) -> Result<Plan, RefusalCode> {
     let mut requeue = Requeue::from(target(&item(revision, queue, index)));
-    with(&mut requeue);
+    change(&mut requeue);
     try_plan(revision, &Action::Requeue(requeue))
 }
 
@@ -64,7 +64,7 @@ fn with_znode(revision: &Revision, path: &str, czxid: i64, data: &[u8]) -> Revis
 
 #[test]
 fn requeue_to_head_lowers_number_or_priority() {
-    let kazoo = Recorded::tree("kazoo-2.11-queue").revision;
+    let kazoo = Fixture::tree("kazoo-2.11-queue").revision;
     let queue = "/r/kazoo-2.11/queue";
     // The first item has another priority, so the item gets a lower one.
     let Step::Move { prefix, .. } = head(&kazoo, queue, 2).unwrap() else { panic!("expected a move") };
@@ -75,10 +75,10 @@ fn requeue_to_head_lowers_number_or_priority() {
     let Step::Rename { path, .. } = head(&more, queue, 1).unwrap() else { panic!("expected a new name") };
     assert_eq!(path.name(), "entry-050-0000000000");
 
-    let curator = Recorded::tree("curator-5.7-priority-queue").revision;
+    let curator = Fixture::tree("curator-5.7-priority-queue").revision;
     let Step::Move { prefix, .. } = head(&curator, "/r/curator-5.7/pqueue", 3).unwrap() else { panic!() };
     assert_eq!(prefix.name(), "queue-0FFFFFFFC");
-    let delay = Recorded::tree("curator-5.7-delay-queue").revision;
+    let delay = Fixture::tree("curator-5.7-delay-queue").revision;
     let Step::Move { prefix, .. } = head(&delay, "/r/curator-5.7/dqueue", 2).unwrap() else { panic!() };
     assert_eq!(prefix.name(), "queue-|1A20A70803D|");
     // No number is lower than 0.
@@ -87,7 +87,7 @@ fn requeue_to_head_lowers_number_or_priority() {
         ("curator-5.7-id-queue", "/r/curator-5.7/idqueue"),
         ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue"),
     ] {
-        assert_eq!(head(&Recorded::tree(file).revision, queue, 2), Err(RefusalCode::NotAllowed), "{file}");
+        assert_eq!(head(&Fixture::tree(file).revision, queue, 2), Err(RefusalCode::NotAllowed), "{file}");
     }
 }
 
@@ -98,7 +98,7 @@ fn requeue_to_head_uses_number_before_first_item() {
         ("curator-5.7-id-queue", "/r/curator-5.7/idqueue", "queue-|order-17|0000000000"),
         ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", "qn-0000000000"),
     ] {
-        let recorded = Recorded::tree(file).revision;
+        let recorded = Fixture::tree(file).revision;
         let first = item(&recorded, queue, 0).path;
         let mut tree = recorded.tree.clone();
         assert!(tree.remove(&first));
@@ -113,7 +113,7 @@ fn requeue_to_head_uses_number_before_first_item() {
 
 #[test]
 fn requeue_to_head_checks_mark_of_new_name() {
-    let recorded = Recorded::tree("kazoo-2.11-locking-queue").revision;
+    let recorded = Fixture::tree("kazoo-2.11-locking-queue").revision;
     let queue = "/r/kazoo-2.11/lqueue";
     let plan = requeue(&recorded, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
     let tried: Vec<&str> = plan
@@ -130,7 +130,7 @@ fn requeue_to_head_checks_mark_of_new_name() {
 
 #[test]
 fn priority_and_time_are_written_like_the_recipe() {
-    let kazoo = Recorded::tree("kazoo-2.11-queue").revision;
+    let kazoo = Fixture::tree("kazoo-2.11-queue").revision;
     let priority = |revision: &Revision, queue: &str, priority: i32| {
         requeue(revision, queue, 0, |requeue| requeue.priority = Some(priority))
             .map(|plan| prefix(&plan).to_owned())
@@ -138,7 +138,7 @@ fn priority_and_time_are_written_like_the_recipe() {
     assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", 7).as_deref(), Ok("entry-007-"));
     assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", 1000), Err(RefusalCode::BadRequest));
     assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", -1), Err(RefusalCode::BadRequest));
-    let curator = Recorded::tree("curator-5.7-priority-queue").revision;
+    let curator = Fixture::tree("curator-5.7-priority-queue").revision;
     for (number, name) in [
         (-3, "queue-0FFFFFFFD"),
         (0, "queue-100000000"),
@@ -147,10 +147,10 @@ fn priority_and_time_are_written_like_the_recipe() {
     ] {
         assert_eq!(priority(&curator, "/r/curator-5.7/pqueue", number).as_deref(), Ok(name));
     }
-    let simple = Recorded::tree("curator-5.7-simple-queue").revision;
+    let simple = Fixture::tree("curator-5.7-simple-queue").revision;
     assert_eq!(priority(&simple, "/r/curator-5.7/simple-queue", 1), Err(RefusalCode::NotAllowed));
 
-    let delay = Recorded::tree("curator-5.7-delay-queue").revision;
+    let delay = Fixture::tree("curator-5.7-delay-queue").revision;
     let due = |time: i64| {
         requeue(&delay, "/r/curator-5.7/dqueue", 2, |requeue| {
             requeue.not_before = Some(Due::At(Timestamp(time)));
@@ -196,7 +196,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             0x0100_0009_7ebb_00e4,
         ),
     ] {
-        let recorded = Recorded::tree(file).revision;
+        let recorded = Fixture::tree(file).revision;
         let return_item = |revision: &Revision, to, force| give_back(revision, queue, 0, to, force);
         assert_eq!(
             return_item(&recorded, ReturnPosition::Same, false),
@@ -208,18 +208,18 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             Err(RefusalCode::NotTaken),
             "{file}"
         );
-        let with_report = |connected| {
+        let with_connection = |connected| {
             let mut report =
                 client_report(session, ClientInfo { connected: Some(connected), ..ClientInfo::default() });
             report.at = recorded.at;
             recorded.with_session_report(report.into(), recorded.at)
         };
         assert_eq!(
-            return_item(&with_report(true), ReturnPosition::Same, false),
+            return_item(&with_connection(true), ReturnPosition::Same, false),
             Err(RefusalCode::OwnerAlive),
             "{file}: the consumer is connected"
         );
-        let plan = return_item(&with_report(false), ReturnPosition::Same, false).unwrap();
+        let plan = return_item(&with_connection(false), ReturnPosition::Same, false).unwrap();
         let item = item(&recorded, queue, 0).path;
         assert_eq!(
             plan.steps,
@@ -235,7 +235,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         assert_eq!(plan.confirm.expected, SessionId(session).last8());
         assert_eq!(plan.identities.len(), 2, "the item and the mark: {file}");
 
-        let forced = return_item(&with_report(true), ReturnPosition::Tail, true).unwrap();
+        let forced = return_item(&with_connection(true), ReturnPosition::Tail, true).unwrap();
         let [Step::Touch { .. }, Step::Move { from, .. }, Step::Delete { .. }] = forced.steps.as_slice()
         else {
             panic!("{file}: {:?}", forced.steps)
@@ -243,11 +243,11 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         assert_eq!(*from, item);
         assert!(codes(&forced.warnings).contains(&"worked_on_twice"), "{file}");
         // An old report does not count.
-        let stale = with_report(false);
+        let stale = with_connection(false);
         let later = stale.next(stale.tree.clone(), stale.info.clone(), Timestamp(stale.at.0 + 60_000));
         assert_eq!(return_item(&later, ReturnPosition::Same, false), Err(RefusalCode::OwnerAlive), "{file}");
     }
-    let flat = Recorded::tree("curator-5.7-queue").revision;
+    let flat = Fixture::tree("curator-5.7-queue").revision;
     assert_eq!(
         give_back(&flat, "/r/curator-5.7/queue", 0, ReturnPosition::Same, true),
         Err(RefusalCode::NotAllowed)
@@ -256,11 +256,11 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
 
 #[test]
 fn new_item_is_named_and_framed_like_the_recipe() {
-    let put = |file: &str, queue: &str, with: fn(&mut Put)| {
+    let put = |file: &str, queue: &str, change: fn(&mut Put)| {
         let mut put =
             Put { queue: at(queue), data: Bytes(b"hi".to_vec()), priority: None, not_before: None, id: None };
-        with(&mut put);
-        try_plan(&Recorded::tree(file).revision, &Action::Put(put)).map(|plan| {
+        change(&mut put);
+        try_plan(&Fixture::tree(file).revision, &Action::Put(put)).map(|plan| {
             let Some(Step::Create { prefix, data, .. }) = plan.steps.last() else {
                 panic!("{:?}", plan.steps)
             };
@@ -269,7 +269,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
     };
     let framed = b"\0\x01\0\x01\x01\0\0\0\x02hi\x02".to_vec();
     let path = |text: &str| text.to_owned();
-    for (file, queue, with, expected) in [
+    for (file, queue, change, expected) in [
         (
             "kazoo-2.11-queue",
             "/r/kazoo-2.11/queue",
@@ -313,7 +313,7 @@ fn new_item_is_named_and_framed_like_the_recipe() {
             (path("/r/curator-5.7/simple-queue/qn-"), b"hi".to_vec()),
         ),
     ] {
-        assert_eq!(put(file, queue, with), Ok(expected), "{file}");
+        assert_eq!(put(file, queue, change), Ok(expected), "{file}");
     }
     assert_eq!(put("curator-5.7-id-queue", "/r/curator-5.7/idqueue", |_| ()), Err(RefusalCode::BadRequest));
     let large =
@@ -321,14 +321,14 @@ fn new_item_is_named_and_framed_like_the_recipe() {
     assert_eq!(large, Err(RefusalCode::BadRequest));
     assert_eq!(put("curator-5.7-queue", "/r/nowhere", |_| ()), Err(RefusalCode::NoQueue));
     // Recorded items show that the frame is Curator's own.
-    let recorded = Recorded::tree("curator-5.7-queue").revision;
+    let recorded = Fixture::tree("curator-5.7-queue").revision;
     let znode = recorded.tree.get(&at("/r/curator-5.7/queue/queue-0000000000")).unwrap();
     assert_eq!(znode.data(), b"\0\x01\0\x01\x01\0\0\0\x08item-one\x02");
 }
 
 #[test]
 fn batch_combines_single_plans() {
-    let recorded = Recorded::tree("kazoo-2.11-queue").revision;
+    let recorded = Fixture::tree("kazoo-2.11-queue").revision;
     let queue = "/r/kazoo-2.11/queue";
     let items = views::items(&recorded, &at(queue), 0, 9).unwrap();
     let batch = |actions: Vec<Action>| try_plan(&recorded, &Action::Batch(Batch { actions }));
@@ -361,7 +361,7 @@ fn batch_combines_single_plans() {
 
 #[test]
 fn likely_and_system_queues_refuse_actions() {
-    let recorded = Recorded::not_lock("clickhouse-replicated").revision;
+    let recorded = Fixture::not_lock("clickhouse-replicated").revision;
     let queue = "/clickhouse/task_queue/ddl";
     let target = target(&item(&recorded, queue, 0));
     for action in [

@@ -10,7 +10,7 @@ use zooscope_protocol::{
     Zxid,
 };
 
-use crate::recorded::info;
+use crate::fixture::info;
 
 /// Abbreviations of UUIDs, without and with dashes.
 const GUIDS: [(&str, &str); 4] = [
@@ -26,7 +26,7 @@ pub(crate) struct LayoutTree(pub(crate) Revision);
 
 impl LayoutTree {
     /// Parses one znode per line: `PATH @SESSION = DATA`. Without a session it is persistent. Missing parents are created.
-    pub(crate) fn tree(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
         let mut tree = Tree::default();
         for (number, line) in text.lines().map(str::trim).filter(|line| !line.is_empty()).enumerate() {
             let line = GUIDS.iter().fold(line.to_owned(), |line, (short, guid)| line.replace(short, guid));

@@ -10,7 +10,7 @@ use crate::layout_tree::LayoutTree;
 fn ended_kazoo_lease_has_no_holder() {
     let lease = |end| {
         let holder = format!(r#"/l/lease_holder = {{"version": 1, "holder": "h", "end": "{end}"}}"#);
-        LayoutTree::tree(&holder).check_lock("/l", "kazoo.NonBlockingLease", Certain, "lease_holder |")
+        LayoutTree::parse(&holder).check_lock("/l", "kazoo.NonBlockingLease", Certain, "lease_holder |")
     };
     let ended = lease("1970-01-01T00:00:01");
     assert_eq!((ended.kind, ended.findings[0].code.as_str()), (LockKind::Lease, "lease_ended"));
@@ -20,13 +20,13 @@ fn ended_kazoo_lease_has_no_holder() {
     assert_eq!((runs.findings[0].code.as_str(), runs.held_by), ("lease_runs", 1));
     assert_eq!(runs.holders[0].state, MemberState::Holding);
     let root = r#"/lease_holder = {"version": 1, "holder": "h", "end": "1970-01-01T00:00:02"}"#;
-    LayoutTree::tree(root).check_lock("/", "kazoo.NonBlockingLease", Certain, "lease_holder |");
+    LayoutTree::parse(root).check_lock("/", "kazoo.NonBlockingLease", Certain, "lease_holder |");
 }
 
 #[test]
-fn flink_job_is_no_double_barrier() {
-    LayoutTree::tree("/jobs = \u{0}\n/jobs/a/{a} @1\n/jobs/a/{b} @2\n/jobs/a/other").check_nothing_found();
-    LayoutTree::tree("/d/{a} @1\n/d/ready").check_lock(
+fn flink_job_is_not_a_double_barrier() {
+    LayoutTree::parse("/jobs = \u{0}\n/jobs/a/{a} @1\n/jobs/a/{b} @2\n/jobs/a/other").check_nothing_found();
+    LayoutTree::parse("/d/{a} @1\n/d/ready").check_lock(
         "/d",
         "curator.DistributedDoubleBarrier",
         Certain,
@@ -35,12 +35,12 @@ fn flink_job_is_no_double_barrier() {
 }
 
 #[test]
-fn flink_locks_are_no_barrier() {
+fn flink_locks_are_not_a_barrier() {
     // A Java object begins with these bytes.
     let flink = |data: &[u8]| {
-        let mut zk = crate::fixture_tree::TestTree::default();
+        let mut zk = crate::test_tree::TestTree::default();
         zk.create("/flink/c/jobgraphs/j", 0, data);
-        zk.create(&format!("/flink/c/jobgraphs/j/locks/{}", crate::fixture_tree::guid(1)), 1, b"10.0.0.1");
+        zk.create(&format!("/flink/c/jobgraphs/j/locks/{}", crate::test_tree::guid(1)), 1, b"10.0.0.1");
         zk
     };
     LayoutTree(flink(&[0xac, 0xed, 0, 5]).revision()).check_nothing_found();
@@ -48,7 +48,7 @@ fn flink_locks_are_no_barrier() {
     let mut zk = flink(b"");
     let before = zk.revision();
     assert_eq!(LayoutTree(zk.revision()).locks().len(), 1);
-    let path = crate::fixture_tree::at("/flink/c/jobgraphs/j");
+    let path = crate::test_tree::at("/flink/c/jobgraphs/j");
     let mut record = zk.tree.get(&path).unwrap().record().clone();
     record.data = std::sync::Arc::from(&[0xac, 0xed, 0, 5][..]);
     zk.tree.put(&path, record);
@@ -59,13 +59,13 @@ fn flink_locks_are_no_barrier() {
 #[test]
 fn directory_named_like_semaphore_part_is_a_lock() {
     let path = "/app/locks";
-    let mutex = LayoutTree::tree(
+    let mutex = LayoutTree::parse(
         "/app/locks/_c_{a}-lock-0000000000 @1\n/app/locks/_c_{b}-lock-0000000001 @2\n/app/leases/foo = x",
     );
     let members = "_c_{a}-lock-0000000000 | _c_{b}-lock-0000000001>_c_{a}-lock-0000000000";
     let names = "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
     mutex.check_lock(path, names, Certain, members);
-    let written = LayoutTree::tree("/app/locks/lock-0000000000 @1\n/app/leases/foo = x");
+    let written = LayoutTree::parse("/app/locks/lock-0000000000 @1\n/app/leases/foo = x");
     written.check_lock(
         path,
         "zookeeper-client.Lock or php-zookeeper-recipes.Lock",
@@ -74,10 +74,10 @@ fn directory_named_like_semaphore_part_is_a_lock() {
     );
     let names = "curator.InterProcessSemaphoreV2 or curator.InterProcessSemaphoreMutex";
     // The first waiter creates its lease at once. Without a lease it may be a mutex.
-    let first = LayoutTree::tree("/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases");
+    let first = LayoutTree::parse("/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases");
     first.check_lock("/s", names, Likely, "| _c_{a}-lock-0000000000>leases");
     // A foreign child does not make it a mutex, because its inner lock must not be touched.
-    let with_foreign_child = LayoutTree::tree(
+    let with_foreign_child = LayoutTree::parse(
         "/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases/_c_{b}-lease-0000000000 @2\n/s/leases/note",
     );
     let lock = with_foreign_child.check_lock(
@@ -87,7 +87,7 @@ fn directory_named_like_semaphore_part_is_a_lock() {
         "_c_{b}-lease-0000000000 | _c_{a}-lock-0000000000>leases",
     );
     assert_eq!(lock.capacity, None, "no lease is pending");
-    LayoutTree::tree("/q/entries/note\n/q/taken/_c_{a}-lock-0000000000 @1").check_lock(
+    LayoutTree::parse("/q/entries/note\n/q/taken/_c_{a}-lock-0000000000 @1").check_lock(
         "/q/taken",
         "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock",
         Certain,
@@ -104,7 +104,7 @@ fn inner_lock_is_never_a_mutex() {
         ("/x = 1\n/x/{B} = m0", Certain),
         ("/x = 3\n/x/file", Likely),
     ] {
-        let [lock] = LayoutTree::tree(&format!("{directory}\n/x-__lock__/{{A}}__lock__0000000000 @1"))
+        let [lock] = LayoutTree::parse(&format!("{directory}\n/x-__lock__/{{A}}__lock__0000000000 @1"))
             .locks()
             .try_into()
             .unwrap();
@@ -123,26 +123,26 @@ fn inner_lock_is_never_a_mutex() {
 
 #[test]
 fn zookeeper_async_lock_is_found_at_any_path() {
-    let lock = LayoutTree::tree("/rust/app/{a}_0000000000 @1\n/rust/app/{b}_0000000001 @2");
+    let lock = LayoutTree::parse("/rust/app/{a}_0000000000 @1\n/rust/app/{b}_0000000001 @2");
     let members = "{a}_0000000000 | {b}_0000000001>{a}_0000000000";
     lock.check_lock("/rust/app", "zookeeper-async.Lock", Likely, members);
 }
 
 #[test]
-fn persistent_directories_named_by_hashes_are_no_barrier() {
-    LayoutTree::tree("/images/{A}\n/images/{B}").check_nothing_found();
+fn persistent_directories_named_by_hashes_are_not_a_barrier() {
+    LayoutTree::parse("/images/{A}\n/images/{B}").check_nothing_found();
 }
 
 #[test]
 fn aiozk_lock() {
-    let lock = LayoutTree::tree("/l/lock-{A}-0000000001 @1\n/l/lock-{B}-0000000000 @2");
+    let lock = LayoutTree::parse("/l/lock-{A}-0000000001 @1\n/l/lock-{B}-0000000000 @2");
     let members = "lock-{B}-0000000000 | lock-{A}-0000000001>lock-{B}-0000000000";
     lock.check_lock("/l", "aiozk.Lock", Certain, members);
 }
 
 #[test]
 fn aiozk_shared_lock() {
-    let lock = LayoutTree::tree(
+    let lock = LayoutTree::parse(
         "/l/read-{A}-0000000000 @1
          /l/write-{B}-0000000001 @2
          /l/read-{B}-0000000002 @3",
@@ -153,27 +153,27 @@ fn aiozk_shared_lock() {
 
 #[test]
 fn aiozk_election_lease_and_party() {
-    let election = LayoutTree::tree("/e/candidate-{A}-0000000000 @1\n/e/candidate-{B}-0000000001 @2");
+    let election = LayoutTree::parse("/e/candidate-{A}-0000000000 @1\n/e/candidate-{B}-0000000001 @2");
     let members = "candidate-{A}-0000000000 | candidate-{B}-0000000001>candidate-{A}-0000000000";
     election.check_lock("/e", "aiozk.LeaderElection", Certain, members);
-    let lease = LayoutTree::tree("/l/lease-{A}-0000000000 @1 = 1795473142.5\n/l/lease-{B}-0000000001 @2");
+    let lease = LayoutTree::parse("/l/lease-{A}-0000000000 @1 = 1795473142.5\n/l/lease-{B}-0000000001 @2");
     let lease = lease.check_lock("/l", "aiozk.Lease", Certain, "lease-{A}-0000000000 lease-{B}-0000000001 |");
     assert_eq!((lease.kind, lease.holders[0].identity.as_deref()), (LockKind::Lease, None));
-    let party = LayoutTree::tree("/p/me-{A}-0000000000 @1");
+    let party = LayoutTree::parse("/p/me-{A}-0000000000 @1");
     assert_eq!(party.check_lock("/p", "aiozk.Party", Likely, "me-{A}-0000000000 |").kind, LockKind::Group);
 }
 
 #[test]
 fn aiozk_double_barrier_waits_for_sentinel() {
-    let filling = LayoutTree::tree("/d/worker-{A}-0000000000 @1");
+    let filling = LayoutTree::parse("/d/worker-{A}-0000000000 @1");
     filling.check_lock("/d", "aiozk.DoubleBarrier", Likely, "| worker-{A}-0000000000>sentinel");
-    let full = LayoutTree::tree("/d/worker-{A}-0000000000 @1\n/d/sentinel");
+    let full = LayoutTree::parse("/d/worker-{A}-0000000000 @1\n/d/sentinel");
     full.check_lock("/d", "aiozk.DoubleBarrier", Certain, "worker-{A}-0000000000 |");
 }
 
 #[test]
 fn zookeeper_crate_latch() {
-    let latch = LayoutTree::tree("/l/latch-x-0000000000 @1\n/l/latch-y-0000000001 @2");
+    let latch = LayoutTree::parse("/l/latch-x-0000000000 @1\n/l/latch-y-0000000001 @2");
     let members = "latch-x-0000000000 | latch-y-0000000001>latch-x-0000000000";
     latch.check_lock("/l", "zookeeper-crate.LeaderLatch", Likely, members);
 }
@@ -181,9 +181,9 @@ fn zookeeper_crate_latch() {
 #[test]
 fn ruby_locks() {
     let path = "/_zklocking/a__b";
-    let lock = LayoutTree::tree("/_zklocking/a__b/ex0000000000 @1\n/_zklocking/a__b/ex0000000001 @2");
+    let lock = LayoutTree::parse("/_zklocking/a__b/ex0000000000 @1\n/_zklocking/a__b/ex0000000001 @2");
     lock.check_lock(path, "zk-ruby.ExclusiveLocker", Likely, "ex0000000000 | ex0000000001>ex0000000000");
-    let shared = LayoutTree::tree(
+    let shared = LayoutTree::parse(
         "/_zklocking/a__b/sh0000000000 @1
          /_zklocking/a__b/sh0000000001 @2
          /_zklocking/a__b/ex0000000002 @3
@@ -195,7 +195,7 @@ fn ruby_locks() {
 
 #[test]
 fn ruby_semaphore_has_no_known_waiters() {
-    let semaphore = LayoutTree::tree("/_zksemaphore/s/sem0000000000 @1\n/_zksemaphore/s/sem0000000001 @2");
+    let semaphore = LayoutTree::parse("/_zksemaphore/s/sem0000000000 @1\n/_zksemaphore/s/sem0000000001 @2");
     let members = "sem0000000000 sem0000000001 |";
     let lock = semaphore.check_lock("/_zksemaphore/s", "zk-ruby.Semaphore", Likely, members);
     assert_eq!((lock.capacity, lock.holders[0].state), (None, MemberState::Present));
@@ -203,27 +203,27 @@ fn ruby_semaphore_has_no_known_waiters() {
 
 #[test]
 fn ruby_election_and_queue() {
-    let election = LayoutTree::tree(
+    let election = LayoutTree::parse(
         "/_zkelection/e/ballot0000000000 @1
          /_zkelection/e/ballot0000000001 @2
          /_zkelection/e/leader_ack @1",
     );
     let members = "ballot0000000000 | ballot0000000001>ballot0000000000";
     election.check_lock("/_zkelection/e", "zk-ruby.Election", Likely, members);
-    let queue = LayoutTree::tree("/_zkqueues/q/message0000000000 = x\n/_zkqueues/q/message0000000001 = y");
+    let queue = LayoutTree::parse("/_zkqueues/q/message0000000000 = x\n/_zkqueues/q/message0000000001 = y");
     queue.check_queue("/_zkqueues/q", "zk-ruby.MessageQueue", Likely, 2);
-    LayoutTree::tree("/log/message0000000000 = x").check_nothing_found();
+    LayoutTree::parse("/log/message0000000000 = x").check_nothing_found();
 }
 
 #[test]
 fn php_lock_and_symfony_lock() {
-    let php = LayoutTree::tree("/l/lock-0000000000 @1\n/l/lock-0000000001 @2");
+    let php = LayoutTree::parse("/l/lock-0000000000 @1\n/l/lock-0000000001 @2");
     let members = "lock-0000000000 | lock-0000000001>lock-0000000000";
     php.check_lock("/l", "zookeeper-client.Lock or php-zookeeper-recipes.Lock", Likely, members);
-    let symfony = LayoutTree::tree("/invoice @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=");
+    let symfony = LayoutTree::parse("/invoice @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=");
     let lock = symfony.check_lock("/invoice", "symfony.ZookeeperStore", Likely, "invoice |");
     assert_eq!(lock.holders[0].identity, None, "the token is no name");
-    let two = LayoutTree::tree(
+    let two = LayoutTree::parse(
         "/s/a @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=
          /s/b @2 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
     );
@@ -233,13 +233,13 @@ fn php_lock_and_symfony_lock() {
 #[test]
 fn npm_zookeeper_master() {
     let tree = "/master @1 = client-7\n/workers/worker-0000000000 @1\n/tasks/task-0000000000 = x";
-    LayoutTree::tree(tree).check_lock("/master", "npm-zookeeper.Master", Likely, "master |");
-    LayoutTree::tree("/master @1 = client-7").check_nothing_found();
+    LayoutTree::parse(tree).check_lock("/master", "npm-zookeeper.Master", Likely, "master |");
+    LayoutTree::parse("/master @1 = client-7").check_nothing_found();
 }
 
 #[test]
 fn solr_election_with_equal_numbers() {
-    let election = LayoutTree::tree(
+    let election = LayoutTree::parse(
         "/overseer_elect/election/3-10.0.0.3:8983_solr-n_0000000001 @3
          /overseer_elect/election/1-10.0.0.1:8983_solr-n_0000000000 @1
          /overseer_elect/election/2-10.0.0.2:8983_solr-n_0000000001 @2
@@ -254,8 +254,9 @@ fn solr_election_with_equal_numbers() {
     let lock = election.check_lock("/overseer_elect/election", "solr.LeaderElector", Certain, &members);
     assert_eq!(lock.holders[0].identity.as_deref(), Some("10.0.0.1:8983_solr"));
     assert!(lock.hands_off.is_some());
-    let shard =
-        LayoutTree::tree("/collections/c/leader_elect/s1/election/1-n1:8983_solr-core_node3-n_0000000000 @1");
+    let shard = LayoutTree::parse(
+        "/collections/c/leader_elect/s1/election/1-n1:8983_solr-core_node3-n_0000000000 @1",
+    );
     let path = "/collections/c/leader_elect/s1/election";
     let lock =
         shard.check_lock(path, "solr.LeaderElector", Certain, "1-n1:8983_solr-core_node3-n_0000000000 |");
@@ -264,9 +265,9 @@ fn solr_election_with_equal_numbers() {
 
 #[test]
 fn solr_queues() {
-    let state = LayoutTree::tree("/overseer/queue/qn-0000000000 = {}\n/overseer/queue/qn-0000000001 = {}");
+    let state = LayoutTree::parse("/overseer/queue/qn-0000000000 = {}\n/overseer/queue/qn-0000000001 = {}");
     state.check_queue("/overseer/queue", "solr.OverseerQueue", Certain, 2);
-    let tasks = LayoutTree::tree(
+    let tasks = LayoutTree::parse(
         "/overseer/collection-queue-work/qnr-0000000000 @1
          /overseer/collection-queue-work/qn-0000000000 = {}",
     );
@@ -275,14 +276,14 @@ fn solr_queues() {
 
 #[test]
 fn yarn_fencing_lock() {
-    let tree = LayoutTree::tree("/rmstore/ZKRMStateRoot/RM_ZK_FENCING_LOCK");
+    let tree = LayoutTree::parse("/rmstore/ZKRMStateRoot/RM_ZK_FENCING_LOCK");
     let path = "/rmstore/ZKRMStateRoot/RM_ZK_FENCING_LOCK";
     tree.check_lock(path, "yarn.ZKRMStateStore", Certain, "RM_ZK_FENCING_LOCK |");
 }
 
 #[test]
 fn hive_locks_all_hold() {
-    let tree = LayoutTree::tree(
+    let tree = LayoutTree::parse(
         "/hive_zookeeper_namespace/db/t/ds=1
          /hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000000 = hive_1:1795473142000:IMPLICIT:select * from t:10.0.0.5
          /hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000001 @2 = hive_2:1795473143000:IMPLICIT:select 1:10.0.0.6",
@@ -298,21 +299,21 @@ fn hive_locks_all_hold() {
 
 #[test]
 fn hbase_table_lock_master_and_servers() {
-    let table = LayoutTree::tree(
+    let table = LayoutTree::parse(
         "/hbase/table-lock/t/read-0000000000 @1
          /hbase/table-lock/t/write-0000000001 @2",
     );
     let members = "read-0000000000 | write-0000000001>read-0000000000";
     table.check_lock("/hbase/table-lock/t", "hbase.TableLockManager", Certain, members);
-    let master = LayoutTree::tree("/hbase/master @1\n/hbase/hbaseid = x");
+    let master = LayoutTree::parse("/hbase/master @1\n/hbase/hbaseid = x");
     master.check_lock("/hbase/master", "hbase.ActiveMasterManager", Certain, "master |");
-    let servers = LayoutTree::tree("/hbase/hbaseid = x\n/hbase/rs/host-1,16020,1795473142000 @1");
+    let servers = LayoutTree::parse("/hbase/hbaseid = x\n/hbase/rs/host-1,16020,1795473142000 @1");
     servers.check_lock("/hbase/rs", "hbase.RegionServers", Certain, "host-1,16020,1795473142000 |");
 }
 
 #[test]
 fn kafka_controller_and_brokers() {
-    let controller = LayoutTree::tree(
+    let controller = LayoutTree::parse(
         r#"/kafka/controller @1 = {"version":1,"brokerid":7,"timestamp":"1795473142000"}
            /kafka/controller_epoch = 3
            /kafka/config/changes/config_change_0000000000 = {"version":2}
@@ -320,14 +321,14 @@ fn kafka_controller_and_brokers() {
     );
     let lock = controller.check_lock("/kafka/controller", "kafka.Controller", Certain, "controller |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("broker 7"));
-    let brokers = LayoutTree::tree(r#"/brokers/ids/7 @1 = {"host":"kafka-7","port":9092}"#);
+    let brokers = LayoutTree::parse(r#"/brokers/ids/7 @1 = {"host":"kafka-7","port":9092}"#);
     let lock = brokers.check_lock("/brokers/ids", "kafka.Brokers", Certain, "7 |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("7 (kafka-7:9092)"));
 }
 
 #[test]
 fn mesos_master() {
-    let tree = LayoutTree::tree(
+    let tree = LayoutTree::parse(
         r#"/mesos/json.info_0000000003 @2 = {"hostname":"m2","pid":"master@10.0.0.2:5050"}
            /mesos/json.info_0000000001 @1 = {"hostname":"m1","pid":"master@10.0.0.1:5050"}
            /mesos/log_replicas/0000000000 @1"#,
@@ -342,17 +343,17 @@ fn mesos_master() {
 
 #[test]
 fn ambiguous_names_are_likely() {
-    let info = LayoutTree::tree("/app/cache/info_0000000000 @1\n/app/cache/info_0000000001 @2");
+    let info = LayoutTree::parse("/app/cache/info_0000000000 @1\n/app/cache/info_0000000001 @2");
     let members = "info_0000000000 | info_0000000001>info_0000000000";
     assert_eq!(info.check_lock("/app/cache", "mesos.MasterContender", Likely, members).hands_off, None);
-    let master = LayoutTree::tree("/app/cache/info_0000000000 @1 = master@10.0.0.1:5050");
+    let master = LayoutTree::parse("/app/cache/info_0000000000 @1 = master@10.0.0.1:5050");
     assert!(
         master
             .check_lock("/app/cache", "mesos.MasterContender", Certain, "info_0000000000 |")
             .hands_off
             .is_some()
     );
-    let candidates = LayoutTree::tree("/app/nodes/n_0000000000 @1\n/app/nodes/n_0000000001 @2");
+    let candidates = LayoutTree::parse("/app/nodes/n_0000000000 @1\n/app/nodes/n_0000000001 @2");
     let names = "zookeeper.LeaderElectionSupport or zookeeper-docs.LeaderElection";
     candidates.check_lock("/app/nodes", names, Likely, "n_0000000000 | n_0000000001>n_0000000000");
 }
@@ -368,7 +369,7 @@ fn systems_with_curator_name_both() {
         ("/spark/leader_election", "spark.LeaderElection or curator.LeaderLatch"),
     ] {
         let tree = format!("{path}/_c_{{a}}-latch-0000000000 @1 = host-1:6627\n/storm/supervisors\n");
-        let tree = LayoutTree::tree(&tree);
+        let tree = LayoutTree::parse(&tree);
         let lock = tree.check_lock(path, recipe, Certain, "_c_{a}-latch-0000000000 |");
         assert_eq!((lock.kind, lock.hands_off.is_some()), (LockKind::Election, true), "{path}");
     }
@@ -377,19 +378,19 @@ fn systems_with_curator_name_both() {
         ("/oozie/locks/job-1", "lock-", "oozie.ZKLocksService or curator.InterProcessMutex"),
         ("/oozie/locks/job-1", "__WRIT__", "oozie.ZKLocksService or curator.InterProcessReadWriteLock"),
     ] {
-        let tree = LayoutTree::tree(&format!("{path}/_c_{{a}}-{kind}0000000000 @1"));
+        let tree = LayoutTree::parse(&format!("{path}/_c_{{a}}-{kind}0000000000 @1"));
         let lock = tree.check_lock(path, recipe, Certain, &format!("_c_{{a}}-{kind}0000000000 |"));
         assert!(lock.hands_off.is_some(), "{path}");
     }
     // Other programs use similar names.
-    let shop = LayoutTree::tree("/shop/leader-lock/_c_{a}-latch-0000000000 @1");
+    let shop = LayoutTree::parse("/shop/leader-lock/_c_{a}-latch-0000000000 @1");
     let names = "storm.LeaderElector or curator.LeaderLatch";
     let lock = shop.check_lock("/shop/leader-lock", names, Likely, "_c_{a}-latch-0000000000 |");
     assert_eq!(lock.hands_off, None);
-    let unified = LayoutTree::tree("/unified/leaders/x/_c_{a}-lock-0000000000 @1");
+    let unified = LayoutTree::parse("/unified/leaders/x/_c_{a}-lock-0000000000 @1");
     let names = "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
     unified.check_lock("/unified/leaders/x", names, Certain, "_c_{a}-lock-0000000000 |");
-    let plain = LayoutTree::tree("/app/leader/_c_{a}-latch-0000000000 @1");
+    let plain = LayoutTree::parse("/app/leader/_c_{a}-latch-0000000000 @1");
     let names = "curator.LeaderLatch or zookeeper-client.Lock";
     assert_eq!(plain.check_lock("/app/leader", names, Certain, "_c_{a}-latch-0000000000 |").hands_off, None);
 }
@@ -397,7 +398,7 @@ fn systems_with_curator_name_both() {
 #[test]
 fn bookkeeper_auditor_and_locks_on_ledgers() {
     let base = "/ledgers/underreplication";
-    let auditor = LayoutTree::tree(
+    let auditor = LayoutTree::parse(
         "/ledgers/underreplication/auditorelection/V_0000000000 @1 = bookieId: \"10.0.0.1:3181\"
          /ledgers/underreplication/auditorelection/V_0000000001 @2",
     );
@@ -408,7 +409,7 @@ fn bookkeeper_auditor_and_locks_on_ledgers() {
         Certain,
         "V_0000000000 | V_0000000001>V_0000000000",
     );
-    let locks = LayoutTree::tree(
+    let locks = LayoutTree::parse(
         "/ledgers/underreplication/ledgers/0000/0000/0000/0000/urL0000000123
          /ledgers/underreplication/locks/urL9000000123 @1
          /ledgers/underreplication/locks/urL0000000123 @2",
@@ -421,30 +422,30 @@ fn bookkeeper_auditor_and_locks_on_ledgers() {
 
 #[test]
 fn pulsar_accumulo_vitess_and_helix() {
-    let pulsar = LayoutTree::tree(r#"/loadbalance/leader @1 = {"serviceUrl":"http://broker-1:8080"}"#);
+    let pulsar = LayoutTree::parse(r#"/loadbalance/leader @1 = {"serviceUrl":"http://broker-1:8080"}"#);
     let lock = pulsar.check_lock("/loadbalance/leader", "pulsar.LeaderElectionService", Certain, "leader |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("http://broker-1:8080"));
-    let accumulo = LayoutTree::tree(
+    let accumulo = LayoutTree::parse(
         "/accumulo/i/managers/lock/zlock#{a}#0000000000 @1
          /accumulo/i/managers/lock/zlock#{b}#0000000001 @2",
     );
     let members = "zlock#{a}#0000000000 | zlock#{b}#0000000001>zlock#{a}#0000000000";
     accumulo.check_lock("/accumulo/i/managers/lock", "accumulo.ServiceLock", Certain, members);
-    let vitess = LayoutTree::tree(
+    let vitess = LayoutTree::parse(
         r#"/vitess/global/keyspaces/k/locks/0000000000 @1 = {"Action":"Reshard","HostName":"h","UserName":"u"}"#,
     );
     let path = "/vitess/global/keyspaces/k/locks";
     let lock = vitess.check_lock(path, "vitess.Lock", Certain, "0000000000 |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("u@h"));
-    let helix = LayoutTree::tree(r#"/pinot/CONTROLLER/LEADER @1 = {"id":"ctrl-1_9000"}"#);
+    let helix = LayoutTree::parse(r#"/pinot/CONTROLLER/LEADER @1 = {"id":"ctrl-1_9000"}"#);
     helix.check_lock("/pinot/CONTROLLER/LEADER", "helix.Controller", Certain, "LEADER |");
-    let instances = LayoutTree::tree("/pinot/LIVEINSTANCES/Server_1 @1");
+    let instances = LayoutTree::parse("/pinot/LIVEINSTANCES/Server_1 @1");
     instances.check_lock("/pinot/LIVEINSTANCES", "helix.LiveInstances", Certain, "Server_1 |");
 }
 
 #[test]
 fn dubbo_registry_is_a_group() {
-    let tree = LayoutTree::tree("/dubbo/com.x.Orders/providers/dubbo%3A%2F%2F10.0.0.1%3A20880 @1");
+    let tree = LayoutTree::parse("/dubbo/com.x.Orders/providers/dubbo%3A%2F%2F10.0.0.1%3A20880 @1");
     let path = "/dubbo/com.x.Orders/providers";
     let lock = tree.check_lock(path, "dubbo.Registry", Certain, "dubbo%3A%2F%2F10.0.0.1%3A20880 |");
     assert_eq!(lock.kind, LockKind::Group);
@@ -458,11 +459,11 @@ fn old_delay_does_not_turn_times_into_ids() {
             .iter()
             .enumerate()
             .map(|(number, field)| format!("/q/queue-|{field}|{number:010} {framed}"));
-        LayoutTree::tree(&items.collect::<Vec<_>>().join("\n"))
+        LayoutTree::parse(&items.collect::<Vec<_>>().join("\n"))
     };
     let delay = queue(["19A00000000", "00001388"]);
     delay.check_queue("/q", "curator.DistributedDelayQueue", Certain, 2);
-    let items = views::items(&delay.0, &crate::fixture_tree::at("/q"), 0, 9).unwrap();
+    let items = views::items(&delay.0, &crate::test_tree::at("/q"), 0, 9).unwrap();
     let due: Vec<_> = items.iter().map(|item| item.not_before.unwrap().0).collect();
     assert_eq!(due, [5_000, 0x19A_0000_0000], "the due item is taken first");
     queue(["DEADBEEF", "00001388"]).check_queue("/q", "curator.DistributedIdQueue", Certain, 2);
@@ -471,7 +472,7 @@ fn old_delay_does_not_turn_times_into_ids() {
 
 #[test]
 fn curator_queue_shard() {
-    let queue = LayoutTree::tree(
+    let queue = LayoutTree::parse(
         "/q/queue-{a}/queue-0000000000 = \u{0}\u{1}\u{0}\u{1}\u{1}\u{0}\u{0}\u{0}\u{1}x\u{2}",
     );
     let path = "/q/queue-129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5";
@@ -480,20 +481,20 @@ fn curator_queue_shard() {
 
 #[test]
 fn hand_written_locks_are_recognised_by_name() {
-    let lock = LayoutTree::tree("/jobs/writelock_0000000000 @1\n/jobs/writelock_0000000001 @2");
+    let lock = LayoutTree::parse("/jobs/writelock_0000000000 @1\n/jobs/writelock_0000000001 @2");
     let members = "writelock_0000000000 | writelock_0000000001>writelock_0000000000";
     lock.check_lock("/jobs", "zookeeper-docs.Lock", Likely, members);
-    let bare = LayoutTree::tree("/app/locks/orders/0000000000 @1");
+    let bare = LayoutTree::parse("/app/locks/orders/0000000000 @1");
     bare.check_lock("/app/locks/orders", "zookeeper-docs.Lock", Likely, "0000000000 |");
-    let election = LayoutTree::tree("/app/leader/guid-7-0000000000 @1");
+    let election = LayoutTree::parse("/app/leader/guid-7-0000000000 @1");
     election.check_lock("/app/leader", "zookeeper-docs.LeaderElection", Likely, "guid-7-0000000000 |");
-    let shared = LayoutTree::tree("/l/read-0000000000 @1\n/l/write-0000000001 @2");
+    let shared = LayoutTree::parse("/l/read-0000000000 @1\n/l/write-0000000001 @2");
     let members = "read-0000000000 | write-0000000001>read-0000000000";
     shared.check_lock("/l", "zookeeper-docs.SharedLock", Likely, members);
 }
 
 #[test]
-fn unrelated_sequences_are_no_lock() {
+fn unrelated_sequences_are_not_a_lock() {
     for tree in [
         // Logs of Kafka, Debezium, Mesos and applications are persistent, or their names do not mention a lock.
         "/config/changes/config_change_0000000000 = {}\n/config/changes/config_change_0000000001 = {}",
@@ -518,6 +519,6 @@ fn unrelated_sequences_are_no_lock() {
         // Znodes named like those of systems, without the expected siblings.
         "/x/controller @1\n/x/leader @1\n/x/master @1\n/x/sub/y",
     ] {
-        LayoutTree::tree(tree).check_nothing_found();
+        LayoutTree::parse(tree).check_nothing_found();
     }
 }

@@ -3,21 +3,21 @@
 use zooscope_model::{Tree, plan, views};
 use zooscope_protocol::{Action, Lock, Member, Plan, RefusalCode, Step, Target, ZnodePath, Zxid};
 
-use crate::fixture_tree::{TestTree, at, guid};
-use crate::recorded::Recorded;
+use crate::fixture::Fixture;
+use crate::test_tree::{TestTree, at, guid};
 
-fn release(recorded: &Recorded, member: &Member) -> Result<Plan, RefusalCode> {
+fn release(recorded: &Fixture, member: &Member) -> Result<Plan, RefusalCode> {
     plan(&recorded.revision, "demo", &Action::Release(Target::from(member))).map_err(|refusal| refusal.code)
 }
 
-fn requeue(recorded: &Recorded, queue: &str, item: usize) -> Result<Plan, RefusalCode> {
+fn requeue(recorded: &Fixture, queue: &str, item: usize) -> Result<Plan, RefusalCode> {
     let queue = ZnodePath::parse(queue).unwrap();
     let item = &views::items(&recorded.revision, &queue, item, 1).unwrap()[0];
     plan(&recorded.revision, "demo", &Action::Requeue(Target::from(item).into()))
         .map_err(|refusal| refusal.code)
 }
 
-fn the_lock(recorded: &Recorded) -> Lock {
+fn first_lock(recorded: &Fixture) -> Lock {
     let paths = views::lock_paths(&recorded.revision, "", zooscope_protocol::lock::LockSort::Path);
     views::lock(&recorded.revision, &paths[0], usize::MAX).unwrap()
 }
@@ -28,8 +28,8 @@ fn codes(messages: &[zooscope_protocol::PlanMessage]) -> Vec<&str> {
 
 #[test]
 fn kazoo_release_pins_the_directory() {
-    let recorded = Recorded::tree("kazoo-2.11-lock");
-    let lock = the_lock(&recorded);
+    let recorded = Fixture::tree("kazoo-2.11-lock");
+    let lock = first_lock(&recorded);
     let holder = &lock.holders[0];
     let plan = release(&recorded, holder).unwrap();
     let parent = recorded.revision.tree.get(&lock.path).unwrap().stat().czxid;
@@ -57,8 +57,8 @@ fn uuid_names_need_no_pin() {
         "go-zookeeper-lock",
         "rust-zookeeper-client-curator-lock",
     ] {
-        let recorded = Recorded::tree(file);
-        let holder = &the_lock(&recorded).holders[0];
+        let recorded = Fixture::tree(file);
+        let holder = &first_lock(&recorded).holders[0];
         let plan = release(&recorded, holder).unwrap();
         assert_eq!(
             plan.steps,
@@ -70,16 +70,16 @@ fn uuid_names_need_no_pin() {
 
 #[test]
 fn kazoo_lease_release_touches_first() {
-    let recorded = Recorded::tree("kazoo-2.11-semaphore");
-    let holder = &the_lock(&recorded).holders[0];
+    let recorded = Fixture::tree("kazoo-2.11-semaphore");
+    let holder = &first_lock(&recorded).holders[0];
     let plan = release(&recorded, holder).unwrap();
     assert!(matches!(plan.steps.as_slice(), [Step::Touch { .. }, Step::Delete { .. }]));
 }
 
 #[test]
 fn reader_release_shows_writer_still_waiting() {
-    let recorded = Recorded::tree("kazoo-2.11-rwlock");
-    let plan = release(&recorded, &the_lock(&recorded).holders[0]).unwrap();
+    let recorded = Fixture::tree("kazoo-2.11-rwlock");
+    let plan = release(&recorded, &first_lock(&recorded).holders[0]).unwrap();
     assert_eq!(codes(&plan.effects), ["next_still_waits", "still_waiting", "old_release", "session_lives"]);
 }
 
@@ -107,19 +107,19 @@ fn waiters_pending_leases_and_inner_locks_are_refused() {
         ("curator-5.7-semaphore", RefusalCode::NotHolder),
         ("kazoo-2.11-semaphore", RefusalCode::NotAllowed),
     ] {
-        let recorded = Recorded::tree(file);
-        assert_eq!(release(&recorded, &the_lock(&recorded).waiters[0]), Err(code), "{file}");
+        let recorded = Fixture::tree(file);
+        assert_eq!(release(&recorded, &first_lock(&recorded).waiters[0]), Err(code), "{file}");
     }
-    let recorded = Recorded::tree("curator-5.7-semaphore");
-    let inner = the_lock(&recorded).waiters.pop().unwrap();
+    let recorded = Fixture::tree("curator-5.7-semaphore");
+    let inner = first_lock(&recorded).waiters.pop().unwrap();
     assert!(inner.path.as_str().contains("/locks/"));
     assert_eq!(release(&recorded, &inner), Err(RefusalCode::NotAllowed));
 }
 
 #[test]
 fn changed_znode_is_refused() {
-    let recorded = Recorded::tree("curator-5.7-mutex");
-    let holder = the_lock(&recorded).holders.remove(0);
+    let recorded = Fixture::tree("curator-5.7-mutex");
+    let holder = first_lock(&recorded).holders.remove(0);
     let changes: [fn(&mut Member); 4] = [
         |member| member.czxid = Zxid(1),
         |member| member.version = 1,
@@ -132,7 +132,7 @@ fn changed_znode_is_refused() {
         assert_eq!(release(&recorded, &other), Err(RefusalCode::Changed));
     }
     let mut directory = holder.clone();
-    directory.path = the_lock(&recorded).path;
+    directory.path = first_lock(&recorded).path;
     let stat = recorded.revision.tree.get(&directory.path).unwrap().stat();
     (directory.czxid, directory.version, directory.session) = (stat.czxid, stat.version, None);
     assert_eq!(release(&recorded, &directory), Err(RefusalCode::NotAllowed));
@@ -140,8 +140,8 @@ fn changed_znode_is_refused() {
 
 #[test]
 fn digest_ignores_effects_and_warnings() {
-    let recorded = Recorded::tree("curator-5.7-mutex");
-    let lock = the_lock(&recorded);
+    let recorded = Fixture::tree("curator-5.7-mutex");
+    let lock = first_lock(&recorded);
     let before = release(&recorded, &lock.holders[0]).unwrap();
     let mut tree: Tree = recorded.revision.tree.clone();
     assert!(tree.remove(&lock.waiters[1].path));
@@ -162,7 +162,7 @@ fn requeued_name_keeps_priority_time_or_id() {
         ("curator-5.7-delay-queue", "/r/curator-5.7/dqueue", 2, "queue-|1A20AA772A6|"),
         ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", 0, "qn-"),
     ] {
-        let recorded = Recorded::tree(file);
+        let recorded = Fixture::tree(file);
         let plan = requeue(&recorded, queue, item).unwrap();
         let Some(Step::Move { prefix, .. }) = plan.steps.last() else { panic!("{file}: {:?}", plan.steps) };
         assert_eq!(prefix.name(), expected, "{file}");
@@ -171,7 +171,7 @@ fn requeued_name_keeps_priority_time_or_id() {
 
 #[test]
 fn taken_item_is_refused() {
-    let recorded = Recorded::tree("kazoo-2.11-locking-queue");
+    let recorded = Fixture::tree("kazoo-2.11-locking-queue");
     let queue = ZnodePath::parse("/r/kazoo-2.11/lqueue").unwrap();
     let items = views::items(&recorded.revision, &queue, 0, 9).unwrap();
     for (index, item) in items.iter().enumerate() {
@@ -184,7 +184,7 @@ fn taken_item_is_refused() {
             assert_eq!(path.as_str(), format!("/r/kazoo-2.11/lqueue/taken/{}", item.name));
         }
     }
-    let recorded = Recorded::tree("curator-5.7-queue-lockpath");
+    let recorded = Fixture::tree("curator-5.7-queue-lockpath");
     assert_eq!(requeue(&recorded, "/r/curator-5.7/queue-locked", 0), Err(RefusalCode::Taken));
     let steps = requeue(&recorded, "/r/curator-5.7/queue-locked", 1).unwrap().steps;
     assert!(matches!(&steps[0], Step::TryLock { path } if path.as_str().contains("queue-locked-locks")));
@@ -192,11 +192,11 @@ fn taken_item_is_refused() {
 
 #[test]
 fn requeue_of_holder_and_release_of_item_are_refused() {
-    let locks = Recorded::tree("curator-5.7-mutex");
-    let holder = Target::from(&the_lock(&locks).holders[0]);
+    let locks = Fixture::tree("curator-5.7-mutex");
+    let holder = Target::from(&first_lock(&locks).holders[0]);
     let refused = plan(&locks.revision, "demo", &Action::Requeue(holder.into())).unwrap_err();
     assert_eq!(refused.code, RefusalCode::NotItem);
-    let queues = Recorded::tree("curator-5.7-queue");
+    let queues = Fixture::tree("curator-5.7-queue");
     let action = requeue(&queues, "/r/curator-5.7/queue", 0).unwrap().action;
     let refused =
         plan(&queues.revision, "demo", &Action::Release(action.target().unwrap().clone())).unwrap_err();
@@ -206,12 +206,12 @@ fn requeue_of_holder_and_release_of_item_are_refused() {
 #[test]
 fn likely_lock_is_not_released() {
     for file in ["rust-zookeeper-client-shared", "rust-zookeeper-client-custom"] {
-        let recorded = Recorded::tree(file);
-        let lock = the_lock(&recorded);
+        let recorded = Fixture::tree(file);
+        let lock = first_lock(&recorded);
         if lock.confidence == zooscope_protocol::Confidence::Likely {
             assert_eq!(release(&recorded, &lock.holders[0]), Err(RefusalCode::NotAllowed), "{file}");
         }
     }
-    let recorded = Recorded::tree("rust-zookeeper-client-shared");
-    assert_eq!(the_lock(&recorded).confidence, zooscope_protocol::Confidence::Likely);
+    let recorded = Fixture::tree("rust-zookeeper-client-shared");
+    assert_eq!(first_lock(&recorded).confidence, zooscope_protocol::Confidence::Likely);
 }

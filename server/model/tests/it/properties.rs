@@ -15,8 +15,8 @@ use zooscope_protocol::{
     ChildRange, ClusterStatus, Delta, LockKind, Member, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
 };
 
-use crate::fixture_tree::TestTree;
-use crate::recorded::info;
+use crate::fixture::info;
+use crate::test_tree::TestTree;
 
 const UUIDS: [&str; 3] = [
     "0ce3bb87-0cf9-4763-bb37-1e94d0ab7deb",
@@ -25,7 +25,7 @@ const UUIDS: [&str; 3] = [
 ];
 
 /// Names that identify a recipe, or a system beside them.
-const SINGLES: [&str; 19] = [
+const FIXED_NAMES: [&str; 19] = [
     "ready",
     "sentinel",
     "leader_ack",
@@ -112,7 +112,7 @@ fn name() -> impl Strategy<Value = String> {
         ])
     });
     let directory = select(vec!["leases", "locks", "entries", "taken", "s", "s-__lock__", "s-locks", "a"]);
-    let single = select(&SINGLES);
+    let single = select(&FIXED_NAMES);
     prop_oneof![6 => numbered, 3 => directory.prop_map(str::to_owned), 2 => single.prop_map(str::to_owned), 1 => "[a-z!~é]{1,3}"]
 }
 
@@ -347,7 +347,7 @@ proptest! {
         for (path, znode) in after.walk() {
             let expected = match before.get(&path) {
                 None => Some(DifferenceKind::Created),
-                Some(was) if was.record() != znode.record() => Some(DifferenceKind::Changed),
+                Some(old) if old.record() != znode.record() => Some(DifferenceKind::Changed),
                 Some(_) => None,
             };
             let found = differences.iter().filter(|difference| difference.path == path).map(|d| d.kind).collect::<Vec<_>>();
@@ -368,12 +368,12 @@ proptest! {
         let locks = views::lock_paths(&after, "", LockSort::Path).into_iter().map(|path| View::Lock { path });
         let queues = views::queue_paths(&after, "", QueueSort::Path).into_iter().map(|path| View::Queue { path, start: 0, limit: 1_000 });
         for view in views(&at).into_iter().chain(locks).chain(queues) {
-            let (was, is) = (view_content(&before, &view), view_content(&after, &view));
-            let mut shown = was.clone();
-            if let Some(delta) = Delta::between(&was, &is) {
+            let (old, new) = (view_content(&before, &view), view_content(&after, &view));
+            let mut shown = old.clone();
+            if let Some(delta) = Delta::between(&old, &new) {
                 prop_assert!(shown.apply(delta).is_ok());
             }
-            prop_assert_eq!(&shown, &is, "{:?}", view);
+            prop_assert_eq!(&shown, &new, "{:?}", view);
         }
     }
 

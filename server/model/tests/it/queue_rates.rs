@@ -8,8 +8,8 @@ use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{ClusterStatus, Declaration, Timestamp, ZnodePath};
 
 use crate::declared::{declaration, declarations};
-use crate::fixture_tree::{TestTree, at, hex};
-use crate::recorded::info;
+use crate::fixture::info;
+use crate::test_tree::{TestTree, at, hex};
 
 /// The number of created and of deleted items in each second.
 fn seconds() -> impl Strategy<Value = Vec<(usize, usize)>> {
@@ -28,19 +28,19 @@ proptest! {
         let (mut next, mut items) = (1_u32, std::collections::VecDeque::from([0_u32]));
         // The observed changes of each second. The first sample shows none.
         let mut seen: Vec<(usize, usize)> = Vec::new();
-        for (second, (come, go)) in seconds.into_iter().enumerate() {
-            for _ in 0..come {
+        for (second, (created, deleted)) in seconds.into_iter().enumerate() {
+            for _ in 0..created {
                 zk.create(&format!("/q/entry-100-{next:010}"), 0, b"job");
                 items.push_back(next);
                 next += 1;
             }
-            let go = go.min(items.len());
-            for number in items.drain(..go) {
+            let deleted = deleted.min(items.len());
+            for number in items.drain(..deleted) {
                 zk.delete(&format!("/q/entry-100-{number:010}"));
             }
             let time = Timestamp(start + i64::try_from(second).unwrap() * 1_000);
             now = now.next(zk.tree.clone(), info(ClusterStatus::Live), time).tick(time).unwrap();
-            seen.push(if second == 0 { (0, 0) } else { (come, go) });
+            seen.push(if second == 0 { (0, 0) } else { (created, deleted) });
 
             let queue = views::queue(&now, &at("/q")).unwrap();
             prop_assert_eq!(queue.depth as usize, items.len());
@@ -51,8 +51,8 @@ proptest! {
             }
             let window = &seen[seen.len().saturating_sub(60).max(1)..];
             let rate = |count: usize| Some((count as f64 / window.len() as f64 * 100.0).round() / 100.0);
-            let (came, went) = window.iter().fold((0, 0), |sum, seen| (sum.0 + seen.0, sum.1 + seen.1));
-            prop_assert_eq!((queue.in_rate, queue.out_rate), (rate(came), rate(went)), "after {} s", second);
+            let (total_created, total_deleted) = window.iter().fold((0, 0), |sum, seen| (sum.0 + seen.0, sum.1 + seen.1));
+            prop_assert_eq!((queue.in_rate, queue.out_rate), (rate(total_created), rate(total_deleted)), "after {} s", second);
         }
     }
 }
@@ -74,9 +74,9 @@ fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
     let once = || {
         let start = Instant::now();
         let next = now.next(zk.tree.clone(), info(ClusterStatus::Live), zk.now());
-        let took = start.elapsed();
+        let elapsed = start.elapsed();
         drop(next);
-        took
+        elapsed
     };
     (0..400).map(|_| once()).min().unwrap()
 }
@@ -85,13 +85,13 @@ fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
 const MAX_RATIO: u32 = if cfg!(debug_assertions) { 6 } else { 3 };
 
 /// Checks that a change takes about as long with many members as with few.
-fn check_ratio(what: &str, short: &(Revision, TestTree), long: &(Revision, TestTree)) {
+fn check_ratio(label: &str, short: &(Revision, TestTree), long: &(Revision, TestTree)) {
     // Another program may use the processor during a whole attempt.
     let ratios = (0..5).map(|_| min_duration(long).as_secs_f64() / min_duration(short).as_secs_f64());
     let best = ratios.fold(f64::INFINITY, f64::min);
     assert!(
         best < f64::from(MAX_RATIO),
-        "one change in {what} of 100,000 costs {best:.1} times as much as in one of 100"
+        "one change in {label} of 100,000 costs {best:.1} times as much as in one of 100"
     );
 }
 

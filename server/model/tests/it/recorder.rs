@@ -13,9 +13,9 @@ use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{Content, Finding, FindingSubject, Queue, SessionId, Severity, View, ZnodePath};
 
 use crate::declared::{declaration, declarations};
-use crate::fixture_tree::{TestTree, at, guid, hex, watches};
-use crate::recorded::Recorded;
-use crate::restricted::ByName;
+use crate::fixture::Fixture;
+use crate::restricted::NameRules;
+use crate::test_tree::{TestTree, at, guid, hex, watches};
 
 type Znodes = BTreeMap<ZnodePath, RecordedZnode>;
 
@@ -42,7 +42,7 @@ fn rebuild(live: &Revision, znodes: &Znodes) -> Revision {
     Revision::recorded(live.info.clone(), live.at, moment)
 }
 
-fn assert_same_views(live: &Revision, znodes: &Znodes, what: &str) {
+fn assert_same_views(live: &Revision, znodes: &Znodes, label: &str) {
     let rebuilt = rebuild(live, znodes);
     let query = String::new;
     let mut all = vec![
@@ -54,14 +54,14 @@ fn assert_same_views(live: &Revision, znodes: &Znodes, what: &str) {
     let paths = views::lock_paths(live, "", LockSort::Path);
     all.extend(paths.into_iter().map(|path| View::Lock { path }));
     for view in all {
-        assert_eq!(view_content(&rebuilt, &view), view_content(live, &view), "{what}: {view:?}");
+        assert_eq!(view_content(&rebuilt, &view), view_content(live, &view), "{label}: {view:?}");
     }
 }
 
 #[test]
 fn recorded_fixtures_have_the_same_views() {
-    for file in Recorded::files() {
-        let live = Recorded::named(&file).revision;
+    for file in Fixture::files() {
+        let live = Fixture::named(&file).revision;
         assert_same_views(&live, &recorded_znodes(&live), &file);
     }
 }
@@ -125,7 +125,7 @@ impl Clients {
         self.znodes.push((path, session));
     }
 
-    fn take(&mut self, step: &Step) {
+    fn apply(&mut self, step: &Step) {
         match *step {
             Step::Join { contender, session } => self.create(CONTENDERS[contender], session),
             Step::CreateForeign => self.create("/l/kazoo/note-{hex}", 0),
@@ -162,7 +162,7 @@ proptest! {
         let mut live = clients.zk.revision();
         let mut znodes = recorded_znodes(&live);
         for step in &steps {
-            clients.take(step);
+            clients.apply(step);
             let next = match step {
                 Step::Wait(_) => live.tick(clients.zk.now()),
                 _ => Some(clients.zk.after(&live)),
@@ -241,21 +241,21 @@ fn queue_sample_hides_what_a_rule_may_hide() {
     let Content::Overview(overview) = view_content(&rebuilt, &View::Overview) else { panic!("{rebuilt:?}") };
     assert_eq!((overview.queues, overview.items, overview.findings.len()), (2, 6, 2));
 
-    let rules = OnlyBelow { hides: "a", is_below: false };
+    let rules = SubtreeRules { hides: "a", is_below: false };
     let restricted = Revision::restricted(&rebuilt, &rules, None);
     assert_eq!(views::queue_paths(&restricted, "", QueueSort::Path), [at("/b/jobs")]);
-    let rules = ByName { masked: "a", ..ByName::default() };
+    let rules = NameRules { masked: "a", ..NameRules::default() };
     let masked = Revision::restricted(&rebuilt, &rules, None);
     assert_eq!(views::queue_paths(&masked, "", QueueSort::Path).len(), 2);
 }
 
 /// May hide items of all queues below one directory.
-struct OnlyBelow {
+struct SubtreeRules {
     hides: &'static str,
     is_below: bool,
 }
 
-impl TreeRules for OnlyBelow {
+impl TreeRules for SubtreeRules {
     fn of_child(&self, name: &str) -> Option<Self> {
         let is_below = self.is_below || name == self.hides;
         is_below.then_some(Self { is_below, ..*self })

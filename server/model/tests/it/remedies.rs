@@ -12,10 +12,10 @@ use zooscope_protocol::{
     SessionId, Step, Target, Timestamp, ZnodePath,
 };
 
-use crate::fixture_tree::{TestTree, after_seconds, at, client_report, guid, hex, watches};
-use crate::recorded::Recorded;
+use crate::fixture::Fixture;
+use crate::test_tree::{TestTree, after_seconds, at, client_report, guid, hex, watches};
 
-fn the_lock(revision: &Revision) -> Lock {
+fn first_lock(revision: &Revision) -> Lock {
     let paths = views::lock_paths(revision, "", LockSort::Path);
     views::lock(revision, &paths[0], usize::MAX).unwrap()
 }
@@ -48,28 +48,28 @@ pub(crate) fn codes(messages: &[PlanMessage]) -> Vec<&str> {
     messages.iter().map(|message| message.code.as_str()).collect()
 }
 
-pub(crate) fn with(revision: &Revision, report: SessionReport) -> Revision {
+pub(crate) fn with_report(revision: &Revision, report: SessionReport) -> Revision {
     let at = report.at;
     revision.with_session_report(Arc::new(report), at)
 }
 
 #[test]
 fn only_listening_holders_are_asked_to_release() {
-    let revision = Recorded::tree("curator-5.7-mutex-revocable").revision;
-    let lock = the_lock(&revision);
+    let revision = Fixture::tree("curator-5.7-mutex-revocable").revision;
+    let lock = first_lock(&revision);
     let (path, holder) = (&lock.path, &lock.holders[0]);
     let own = holder.session.unwrap().0;
     // No server reported its watches.
-    let asked = remedy(&revision, path, RemedyKind::Revoke);
-    assert!(asked.offered && asked.why.contains("do not report their watches"), "{asked:?}");
+    let revoke = remedy(&revision, path, RemedyKind::Revoke);
+    assert!(revoke.offered && revoke.why.contains("do not report their watches"), "{revoke:?}");
 
     let watched_by = |sessions: &[i64]| {
-        with(&revision, watches(&revision, path.as_str(), 5, &[(holder.path.as_str(), sessions)]))
+        with_report(&revision, watches(&revision, path.as_str(), 5, &[(holder.path.as_str(), sessions)]))
     };
     let listening = watched_by(&[own, 7]);
-    let asked = remedy(&listening, path, RemedyKind::Revoke);
-    assert!(asked.offered && !asked.why.contains("cannot tell"), "{asked:?}");
-    let planned = plan(&listening, "c", &Action::Revoke(asked.target.unwrap())).unwrap();
+    let revoke = remedy(&listening, path, RemedyKind::Revoke);
+    assert!(revoke.offered && !revoke.why.contains("cannot tell"), "{revoke:?}");
+    let planned = plan(&listening, "c", &Action::Revoke(revoke.target.unwrap())).unwrap();
     assert_eq!(planned.steps, [Step::RequestRelease { path: holder.path.clone(), version: 0 }]);
     assert_eq!(codes(&planned.warnings), [""; 0]);
     assert_eq!(codes(&planned.effects), ["asked", "watched_for"]);
@@ -82,9 +82,9 @@ fn only_listening_holders_are_asked_to_release() {
     // Without the reports of all servers after the lock was acquired, the holder may listen.
     let mut partial = watches(&revision, path.as_str(), 5, &[]);
     partial.watches.values_mut().for_each(|watches| watches.complete = false);
-    assert!(remedy(&with(&revision, partial), path, RemedyKind::Revoke).offered);
+    assert!(remedy(&with_report(&revision, partial), path, RemedyKind::Revoke).offered);
     let early = watches(&revision, path.as_str(), -100_000, &[]);
-    assert!(remedy(&with(&revision, early), path, RemedyKind::Revoke).offered);
+    assert!(remedy(&with_report(&revision, early), path, RemedyKind::Revoke).offered);
 
     let waiter = plan(&listening, "c", &Action::Revoke(target(&listening, lock.waiters[0].path.as_str())));
     assert_eq!(waiter.unwrap_err().code, RefusalCode::NotHolder);
@@ -121,13 +121,13 @@ fn only_curator_mutexes_can_be_revoked() {
         "zk-recipes-write-lock",
         "rust-zookeeper-client-curator-latch",
     ] {
-        let revision = Recorded::tree(file).revision;
-        let lock = the_lock(&revision);
-        let asked = remedy(&revision, &lock.path, RemedyKind::Revoke);
-        assert_eq!((asked.offered, asked.code), (false, Some(RefusalCode::NotAllowed)), "{file}");
+        let revision = Fixture::tree(file).revision;
+        let lock = first_lock(&revision);
+        let revoke = remedy(&revision, &lock.path, RemedyKind::Revoke);
+        assert_eq!((revoke.offered, revoke.code), (false, Some(RefusalCode::NotAllowed)), "{file}");
     }
-    let latch = the_lock(&Recorded::tree("curator-5.7-leader-latch").revision).path;
-    let why = remedy(&Recorded::tree("curator-5.7-leader-latch").revision, &latch, RemedyKind::Revoke).why;
+    let latch = first_lock(&Fixture::tree("curator-5.7-leader-latch").revision).path;
+    let why = remedy(&Fixture::tree("curator-5.7-leader-latch").revision, &latch, RemedyKind::Revoke).why;
     assert!(why.contains("would then never lead"), "{why}");
 }
 
@@ -149,24 +149,24 @@ fn stop_remedy_shows_client_and_ephemerals() {
         connected: Some(true),
         ..ClientInfo::default()
     };
-    let stop = remedy(&with(&now, client_report(1, connected.clone())), &at("/l"), RemedyKind::Stop);
+    let stop = remedy(&with_report(&now, client_report(1, connected.clone())), &at("/l"), RemedyKind::Stop);
     assert_eq!((stop.client.as_deref(), stop.server.as_deref()), (Some("10.2.0.7:51234"), Some("zk1:2181")));
     assert_eq!(stop.expires, None, "the session of a connected client does not expire");
     assert!(stop.why.contains("10.2.0.7:51234") && stop.why.contains("4 s"), "{}", stop.why);
 
     let lost = ClientInfo { client: None, server: None, connected: Some(false), ..connected };
-    let stop = remedy(&with(&now, client_report(1, lost.clone())), &at("/l"), RemedyKind::Stop);
+    let stop = remedy(&with_report(&now, client_report(1, lost.clone())), &at("/l"), RemedyKind::Stop);
     assert_eq!(stop.expires, lost.expires);
     assert!(stop.why.contains("Waiting may be enough"), "{}", stop.why);
 
-    let revision = Recorded::tree("kazoo-2.11-lock-nonephemeral").revision;
-    let stop = remedy(&revision, &the_lock(&revision).path, RemedyKind::Stop);
+    let revision = Fixture::tree("kazoo-2.11-lock-nonephemeral").revision;
+    let stop = remedy(&revision, &first_lock(&revision).path, RemedyKind::Stop);
     assert_eq!((stop.offered, stop.code), (false, Some(RefusalCode::NotAllowed)));
 }
 
 #[test]
 fn release_warnings_describe_each_library() {
-    for (file, belief, later) in [
+    for (file, reaction, late_release) in [
         ("kazoo-2.11-lock", "(`is_acquired`)", "new holder keeps the lock"),
         ("kazoo-2.11-election", "(`is_acquired`)", "leader's function of an Election keeps running"),
         ("kazoo-2.11-rwlock", "(`is_acquired`)", "new holder keeps the lock"),
@@ -180,27 +180,27 @@ fn release_warnings_describe_each_library() {
         ("zk-recipes-write-lock", "(`isOwner`)", "new holder keeps the lock"),
         ("rust-zookeeper-client-curator-lock", "Curator still reports", "guarded writes"),
     ] {
-        let revision = Recorded::tree(file).revision;
-        let holder = &the_lock(&revision).holders[0];
+        let revision = Fixture::tree(file).revision;
+        let holder = &first_lock(&revision).holders[0];
         let planned = release(&revision, holder.path.as_str()).unwrap();
         // No server reported its watches.
         let expected = ["old_holder_not_told", "no_undo", "holder_unchecked"];
         assert_eq!(codes(&planned.warnings), expected, "{file}");
-        assert!(planned.warnings[0].sentence.contains(belief), "{file}: {}", planned.warnings[0].sentence);
+        assert!(planned.warnings[0].sentence.contains(reaction), "{file}: {}", planned.warnings[0].sentence);
         let effect = planned.effects.iter().find(|message| message.code == "old_release").unwrap();
-        assert!(effect.sentence.contains(later), "{file}: {}", effect.sentence);
+        assert!(effect.sentence.contains(late_release), "{file}: {}", effect.sentence);
     }
 }
 
 #[test]
 fn non_holders_are_refused_with_reason() {
     let refused = |file: &str, path: &str| {
-        let revision = Recorded::tree(file).revision;
+        let revision = Fixture::tree(file).revision;
         release(&revision, path).map(|plan| plan.steps).unwrap_err().detail
     };
     let waiter = |file: &str| {
-        let revision = Recorded::tree(file).revision;
-        let waiter = the_lock(&revision).waiters.pop().unwrap();
+        let revision = Fixture::tree(file).revision;
+        let waiter = first_lock(&revision).waiters.pop().unwrap();
         release(&revision, waiter.path.as_str()).unwrap_err().detail
     };
     for (detail, expected) in [
@@ -236,8 +236,8 @@ fn non_holders_are_refused_with_reason() {
 
 #[test]
 fn likely_and_system_locks_have_no_remedies() {
-    for file in Recorded::files() {
-        let revision = Recorded::named(&file).revision;
+    for file in Fixture::files() {
+        let revision = Fixture::named(&file).revision;
         for path in views::lock_paths(&revision, "", LockSort::Path) {
             let lock = views::lock(&revision, &path, usize::MAX).unwrap();
             let (remedies, cures) = views::remedies(&revision, &path);
@@ -340,9 +340,9 @@ fn evict_beyond_one_transaction_is_refused() {
 
 #[test]
 fn wedged_semaphore_is_cured_by_pending_lease() {
-    let revision = Recorded::tree("curator-5.7-semaphore-wedged").revision;
-    let lock = the_lock(&revision).path;
-    let pending = the_lock(&revision).waiters.remove(0);
+    let revision = Fixture::tree("curator-5.7-semaphore-wedged").revision;
+    let lock = first_lock(&revision).path;
+    let pending = first_lock(&revision).waiters.remove(0);
     assert_eq!(pending.state, MemberState::Pending);
     let cure =
         |revision: &Revision| plan(revision, "c", &Action::Cure(target(revision, pending.path.as_str())));
@@ -356,7 +356,7 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
     assert_eq!(planned.steps, [Step::Delete { path: pending.path.clone(), version: 0 }]);
     assert_eq!(codes(&planned.effects), ["counts_again", "queues_again"]);
     // The supposed holder may also be pending.
-    let holder = the_lock(&now).holders.remove(0);
+    let holder = first_lock(&now).holders.remove(0);
     let planned = release(&now, holder.path.as_str()).unwrap();
     assert!(codes(&planned.warnings).contains(&"cure_first"), "{:?}", planned.warnings);
     assert_eq!(
@@ -375,8 +375,8 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     let (reader, writer) = (name("rlock", 1), name("lock", 2));
     let now = zk.revision();
     let with_reports = |watched: &[(&str, &[i64])]| {
-        let first = with(&now, watches(&now, "/l", 2, watched));
-        with(&first, watches(&now, "/l", 5, watched))
+        let first = with_report(&now, watches(&now, "/l", 2, watched));
+        with_report(&first, watches(&now, "/l", 5, watched))
     };
     let healthy = with_reports(&[(&reader, &[3])]);
     assert_eq!(views::remedies(&healthy, &at("/l")).1, []);
@@ -402,8 +402,8 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     // The session may watch the writer because of its other contender.
     zk.ephemeral(&name("lock", 3), 2);
     let several = zk.after(&now);
-    let first = with(&several, watches(&several, "/l", 2, &[(&writer, &[2])]));
-    let several = with(&first, watches(&several, "/l", 5, &[(&writer, &[2])]));
+    let first = with_report(&several, watches(&several, "/l", 2, &[(&writer, &[2])]));
+    let several = with_report(&first, watches(&several, "/l", 5, &[(&writer, &[2])]));
     assert_eq!(views::remedies(&several, &at("/l")).1, []);
 }
 

@@ -7,20 +7,20 @@ use zooscope_model::{Revision, Tree, TreeRules, view_content, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
-use crate::fixture_tree::{TestTree, at};
+use crate::fixture::info;
 use crate::properties::{apply, assert_totals, change, path, views};
-use crate::recorded::info;
+use crate::test_tree::{TestTree, at};
 
 /// Hides znodes whose name contains `hidden`, and masks znodes named `masked` with everything below them.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ByName<'a> {
+pub(crate) struct NameRules<'a> {
     pub(crate) hidden: &'a str,
     pub(crate) masked: &'a str,
     pub(crate) is_hidden: bool,
     pub(crate) is_masked: bool,
 }
 
-impl TreeRules for ByName<'_> {
+impl TreeRules for NameRules<'_> {
     fn of_child(&self, name: &str) -> Option<Self> {
         let is_hidden = !self.hidden.is_empty() && name.contains(self.hidden);
         Some(Self { is_hidden, is_masked: self.is_masked || name == self.masked, ..*self })
@@ -53,7 +53,7 @@ proptest! {
         masked in prop_oneof![Just("a"), Just("s"), Just("locks")],
         at in path(),
     ) {
-        let rules = ByName { hidden, masked, ..ByName::default() };
+        let rules = NameRules { hidden, masked, ..NameRules::default() };
         let mut tree = Tree::default();
         let mut full = Arc::new(Revision::first(info(ClusterStatus::Scanning), Timestamp(0)));
         let mut restricted = Revision::restricted(&full, &rules, None);
@@ -90,12 +90,12 @@ fn hidden_or_masked_holder_still_holds() {
     zk.kazoo("/l", &[1, 2, 3]);
     let full = Arc::new(zk.revision());
     let lock = views::lock(&full, &at("/l"), 10).unwrap();
-    let rules = ByName { hidden: &lock.holders[0].name, ..ByName::default() };
+    let rules = NameRules { hidden: &lock.holders[0].name, ..NameRules::default() };
     let restricted = Revision::restricted(&full, &rules, None);
     let visible = views::lock(&restricted, &at("/l"), 10).unwrap();
     assert_eq!((visible.holders.len(), visible.waiters.len()), (0, 2), "the second contender still waits");
     assert_eq!(visible.waiters[0].waits_for, None);
-    let masked = Revision::restricted(&full, &ByName { masked: "l", ..ByName::default() }, None);
+    let masked = Revision::restricted(&full, &NameRules { masked: "l", ..NameRules::default() }, None);
     let masked = views::lock(&masked, &at("/l"), 10).unwrap();
     assert_eq!(masked.holders[0].path, lock.holders[0].path);
 }
@@ -105,10 +105,10 @@ fn unrestricted_subtrees_are_shared() {
     let mut zk = TestTree::default();
     zk.create("/open/a", 0, b"x");
     zk.create("/secret/b", 0, b"x");
-    let rules = ByName { hidden: "secret", ..ByName::default() };
+    let rules = NameRules { hidden: "secret", ..NameRules::default() };
     let visible = zk.tree.restricted(&rules, None);
     let child = |tree: &Tree| std::ptr::from_ref(tree.get(&at("/open")).unwrap());
     assert_eq!(child(&visible), child(&zk.tree));
-    let open = ByName { hidden: "nothing", ..ByName::default() };
+    let open = NameRules { hidden: "nothing", ..NameRules::default() };
     assert!(zk.tree.restricted(&open, None).is_same(&zk.tree));
 }

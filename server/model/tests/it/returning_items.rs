@@ -4,9 +4,9 @@ use zooscope_model::{Revision, is_item_away, is_item_free, plan_following};
 use zooscope_protocol::action::{DeadLetter, QueueEnd, Requeue};
 use zooscope_protocol::{Action, Plan, RefusalCode, Severity, Step, Target, Timestamp};
 
-use crate::findings::{expect, find, findings};
-use crate::fixture_tree::{TestTree, after_seconds, at};
+use crate::findings::{expect_finding, find, findings};
 use crate::item_plans::{item, target, try_plan};
+use crate::test_tree::{TestTree, after_seconds, at};
 
 const CODE: &str = "poison_loop";
 
@@ -63,7 +63,7 @@ fn requeued_item_is_reported_after_five_returns() {
     }
     assert_eq!(find(&queue.now, CODE), None);
     queue.requeue(b"poison");
-    let finding = expect(&queue.now, CODE);
+    let finding = expect_finding(&queue.now, CODE);
     assert_eq!((finding.severity, &finding.members), (Severity::Warn, &vec![at(&queue.path())]));
     assert!(finding.sentence.contains("likely"), "{}", finding.sentence);
     assert_eq!(find(&after_seconds(queue.now, 700), CODE), None, "its last return is too old");
@@ -106,7 +106,7 @@ fn slowly_returning_data_may_be_produced() {
         queue.zk.create(&queue.path(), 0, &framed(b"refresh"));
         queue.next();
     }
-    assert_eq!(expect(&queue.now, CODE).severity, Severity::Info);
+    assert_eq!(expect_finding(&queue.now, CODE).severity, Severity::Info);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn item_is_recognised_in_a_busy_queue() {
         }
         queue.requeue(b"poison");
     }
-    assert_eq!(expect(&queue.now, CODE).members, [at(&queue.path())]);
+    assert_eq!(expect_finding(&queue.now, CODE).members, [at(&queue.path())]);
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn repeatedly_returned_entry_is_reported() {
         zk.delete(mark);
         now = zk.after(&now);
     }
-    let finding = expect(&now, CODE);
+    let finding = expect_finding(&now, CODE);
     assert_eq!(finding.severity, Severity::Warn);
     assert_eq!(finding.members, [at("/q/entries/entry-100-0000000000")]);
     assert!(finding.sentence.contains("at least 5 times"), "{}", finding.sentence);
@@ -213,7 +213,7 @@ fn long_taken_item_is_reported_with_consumer() {
     let since = zk.now();
     let now = after_seconds(zk.revision(), 299);
     assert_eq!(findings(&now), []);
-    let finding = expect(&after_seconds(now, 1), "taken_long");
+    let finding = expect_finding(&after_seconds(now, 1), "taken_long");
     assert_eq!(finding.severity, Severity::Warn);
     for part in ["entry-100-0000000029", "session 0x0000000000000007", &format!("{since:#}")] {
         assert!(finding.sentence.contains(part), "{part}: {}", finding.sentence);

@@ -7,9 +7,9 @@ use zooscope_model::{SearchQuery, Tree, Znode, search};
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::fixture_tree::{TestTree, at};
 use crate::properties::{apply, change};
-use crate::restricted::ByName;
+use crate::restricted::NameRules;
+use crate::test_tree::{TestTree, at};
 
 type Matches = fn(&ZnodePath, &Znode) -> bool;
 
@@ -126,10 +126,10 @@ fn invalid_term_is_named_by_position() {
 
 #[test]
 fn excerpt_surrounds_match_in_binary_data() {
-    let mut built = TestTree::default();
+    let mut zk = TestTree::default();
     let data = [&[0xff; 99][..], "Größe=7".as_bytes(), &[b'x'; 999]].concat();
-    built.create("/app/my-size", 0, &data);
-    let page = search_all(&built.tree, "größe");
+    zk.create("/app/my-size", 0, &data);
+    let page = search_all(&zk.tree, "größe");
     let excerpt = page.items[0].data.as_ref().unwrap();
     assert_eq!((excerpt.before.chars().count(), excerpt.matched.as_str()), (30, "Größe"));
     assert!(excerpt.after.starts_with("=7xx"));
@@ -140,36 +140,36 @@ fn excerpt_surrounds_match_in_binary_data() {
             .sum::<usize>(),
         200
     );
-    let name = search_all(&built.tree, "SIZE").items.remove(0).name.unwrap();
+    let name = search_all(&zk.tree, "SIZE").items.remove(0).name.unwrap();
     assert_eq!([name.before, name.matched, name.after], ["my-", "size", ""]);
-    assert_eq!(search_all(&built.tree, r"/(?-u)\xff=?G/").items.len(), 1);
+    assert_eq!(search_all(&zk.tree, r"/(?-u)\xff=?G/").items.len(), 1);
 }
 
 #[test]
 fn path_excludes_other_subtrees() {
-    let mut built = TestTree::default();
-    (0..500).for_each(|number| built.create(&format!("/other/{number}"), 0, b"x"));
-    (0..3).for_each(|number| built.create(&format!("/app/{number}"), 0, b"x"));
+    let mut zk = TestTree::default();
+    (0..500).for_each(|number| zk.create(&format!("/other/{number}"), 0, b"x"));
+    (0..3).for_each(|number| zk.create(&format!("/app/{number}"), 0, b"x"));
     let mut visited = 0;
     let query = SearchQuery::parse("x path:/app/**").unwrap();
     let count = || {
         visited += 1;
         false
     };
-    let page = search(&built.tree, &query, None, usize::MAX, NOW, count, |_| None);
+    let page = search(&zk.tree, &query, None, usize::MAX, NOW, count, |_| None);
     assert_eq!((page.items.len(), visited), (3, 5), "the root, /app and its children");
-    assert_eq!(page.searched, built.tree.len());
+    assert_eq!(page.searched, zk.tree.len());
 }
 
 #[test]
 fn large_data_is_read_only_if_it_decides() {
-    let mut built = TestTree::default();
+    let mut zk = TestTree::default();
     let large = |word: &str| [&[b'x'; 100_000][..], word.as_bytes()].concat();
     for (path, word) in [("/config/a", "needle"), ("/config/b", "thread"), ("/needle", "thread")] {
-        built.create(path, 0, &large(word));
+        zk.create(path, 0, &large(word));
     }
-    built.create("/small", 0, b"thread");
-    let page = search_all(&built.tree, "needle");
+    zk.create("/small", 0, b"thread");
+    let page = search_all(&zk.tree, "needle");
     assert_eq!((paths(&page), page.truncated, page.read), (vec![at("/needle")], 2, 0));
 
     for (text, expected, reads) in [
@@ -186,7 +186,7 @@ fn large_data_is_read_only_if_it_decides() {
             Some(large(if *path == at("/config/a") { "needle" } else { "thread" }))
         };
         let query = SearchQuery::parse(text).unwrap();
-        let page = search(&built.tree, &query, None, usize::MAX, NOW, || false, read_data);
+        let page = search(&zk.tree, &query, None, usize::MAX, NOW, || false, read_data);
         let znodes = |paths: &[&str]| paths.iter().map(|path| at(path)).collect::<Vec<_>>();
         assert_eq!((paths(&page), &read), (znodes(expected), &znodes(reads)), "{text}");
         let count = read.len() as u64;
@@ -199,22 +199,22 @@ fn large_data_is_read_only_if_it_decides() {
 
 #[test]
 fn last_znode_has_no_next_page() {
-    let mut built = TestTree::default();
-    (0..3).for_each(|number| built.create(&format!("/{number}"), 0, b"x"));
+    let mut zk = TestTree::default();
+    (0..3).for_each(|number| zk.create(&format!("/{number}"), 0, b"x"));
     let query = SearchQuery::parse("x").unwrap();
-    let page = |limit| search(&built.tree, &query, None, limit, NOW, || false, |_| None);
+    let page = |limit| search(&zk.tree, &query, None, limit, NOW, || false, |_| None);
     assert_eq!((page(3).items.len(), page(3).next), (3, None));
     assert_eq!(page(2).next, Some(at("/1")));
 }
 
 #[test]
 fn hidden_and_masked_znodes_are_not_found() {
-    let mut built = TestTree::default();
-    built.create("/hidden/a", 0, b"canary");
-    built.create("/masked/b", 0, b"canary");
-    let rules = ByName { hidden: "hidden", masked: "masked", ..ByName::default() };
-    let tree = built.tree.restricted(&rules, None);
-    assert_eq!(search_all(&built.tree, "canary").items.len(), 2);
+    let mut zk = TestTree::default();
+    zk.create("/hidden/a", 0, b"canary");
+    zk.create("/masked/b", 0, b"canary");
+    let rules = NameRules { hidden: "hidden", masked: "masked", ..NameRules::default() };
+    let tree = zk.tree.restricted(&rules, None);
+    assert_eq!(search_all(&zk.tree, "canary").items.len(), 2);
     for query in ["canary", "hidden", "data:/^c/", "data:/^$/ path:/masked", "children:2", "below:4"] {
         assert_eq!(search_all(&tree, query).items, [], "{query}");
     }

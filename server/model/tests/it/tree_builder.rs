@@ -7,7 +7,7 @@ use zooscope_protocol::ZnodePath;
 use crate::properties::{apply, assert_totals, change};
 
 /// A request of a scan.
-enum Unread {
+enum ScanRequest {
     Znode(TreeSlot),
     Children(OpenDirectory, ZnodePath),
 }
@@ -15,29 +15,29 @@ enum Unread {
 /// Reads a tree like a scan, in an order that the seed determines.
 fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
     let mut builder = TreeBuilder::new(before);
-    let mut unread = vec![Unread::Znode(builder.root())];
+    let mut unread = vec![ScanRequest::Znode(builder.root())];
     while !unread.is_empty() {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let at = usize::try_from(seed >> 33).unwrap() % unread.len();
         match unread.swap_remove(at) {
-            Unread::Znode(slot) => {
+            ScanRequest::Znode(slot) => {
                 let path = builder.path(slot).unwrap();
                 match tree.get(&path) {
                     Some(znode) if znode.child_count() == 0 => builder.leaf(slot, znode.record().clone()),
                     Some(znode) => {
                         let open = builder.open(slot, path.clone(), znode.record().clone());
-                        unread.push(Unread::Children(open, path));
+                        unread.push(ScanRequest::Children(open, path));
                     }
                     None => builder.missing(slot),
                 }
             }
-            Unread::Children(open, path) => {
+            ScanRequest::Children(open, path) => {
                 let znode = tree.get(&path).unwrap();
                 // The list also has a znode that is deleted before it is read, a duplicate, and an invalid name.
                 let mut names: Vec<String> = znode.children().map(|(name, _)| name.to_owned()).collect();
                 names.reverse();
                 names.extend(["deleted".to_owned(), names[0].clone(), "no/name".to_owned()]);
-                unread.extend(builder.list(open, names).map(Unread::Znode));
+                unread.extend(builder.list(open, names).map(ScanRequest::Znode));
             }
         }
     }
@@ -90,8 +90,8 @@ fn large_directory_is_mostly_shared() {
     after.put(&path(5_000), zooscope_model::Record::default());
     let built = read(&before, &after, 7);
     let shared = (0..5_000).filter(|n| {
-        let (was, is) = (before.get(&path(*n)), built.get(&path(*n)));
-        was.zip(is).is_some_and(|(was, is)| std::ptr::eq(was, is))
+        let (old, new) = (before.get(&path(*n)), built.get(&path(*n)));
+        old.zip(new).is_some_and(|(old, new)| std::ptr::eq(old, new))
     });
     assert_eq!(shared.count(), 4_999);
     assert_eq!(diff(&built, &after), vec![]);

@@ -7,8 +7,8 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::{Deadlock, WaitGraph};
 use zooscope_protocol::{FindingSubject, LockKind, MemberState, SessionId, Severity, ZnodePath};
 
-use crate::fixture_tree::{TestTree, after_seconds, at, guid, hex};
-use crate::recorded::Recorded;
+use crate::fixture::Fixture;
+use crate::test_tree::{TestTree, after_seconds, at, guid, hex};
 
 fn graph(revision: &Revision) -> WaitGraph {
     views::waits(revision)
@@ -39,7 +39,7 @@ fn abba_deadlock() -> TestTree {
 }
 
 #[test]
-fn kazoo_locks_without_identifiers_are_no_deadlock() {
+fn kazoo_locks_without_identifiers_are_not_a_deadlock() {
     let mut zk = TestTree::default();
     zk.kazoo("/l/a", &[1, 2]);
     zk.kazoo("/l/b", &[3, 4]);
@@ -76,7 +76,7 @@ fn lowest_number_holds_not_lowest_uuid() {
 }
 
 #[test]
-fn curator_contenders_on_one_host_are_no_deadlock() {
+fn curator_contenders_on_one_host_are_not_a_deadlock() {
     let mut zk = TestTree::default();
     zk.curator("/l/a", &[1, 2]);
     zk.curator("/l/b", &[2, 3]);
@@ -84,7 +84,7 @@ fn curator_contenders_on_one_host_are_no_deadlock() {
 }
 
 #[test]
-fn semaphore_with_one_free_holder_is_no_deadlock() {
+fn semaphore_with_one_free_holder_is_not_a_deadlock() {
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[2, 3], &[1]);
     zk.kazoo("/a", &[4, 2, 3]);
@@ -310,8 +310,8 @@ fn deadlock_of_protected_locks_has_no_victim() {
 
 #[test]
 fn only_recorded_deadlocks_are_found() {
-    for file in Recorded::files() {
-        let found = deadlocks(&Recorded::named(&file).revision).len();
+    for file in Fixture::files() {
+        let found = deadlocks(&Fixture::named(&file).revision).len();
         assert_eq!(
             found,
             usize::from(file.contains("mutex-deadlock") || file.contains("deadlock3")),
@@ -377,7 +377,7 @@ fn session_shows_locks_client_and_ephemerals() {
         zooscope_protocol::ClientInfo { client: Some("10.0.0.9:4711".to_owned()), ..Default::default() };
     let revision = zk.revision();
     let revision = revision
-        .with_session_report(std::sync::Arc::new(crate::fixture_tree::client_report(2, client)), revision.at);
+        .with_session_report(std::sync::Arc::new(crate::test_tree::client_report(2, client)), revision.at);
     let detail = views::session(&revision, SessionId(2));
     let session = *detail.session.unwrap();
     assert_eq!((session.holds, session.waits), (vec![at("/l/b")], vec![at("/l/a")]));
@@ -400,7 +400,7 @@ fn session_shows_locks_client_and_ephemerals() {
 
 #[test]
 fn pending_lease_and_its_waiter_count_once() {
-    let recorded = Recorded::tree("curator-5.7-semaphore");
+    let recorded = Fixture::tree("curator-5.7-semaphore");
     let path = &views::lock_paths(&recorded.revision, "", LockSort::Path)[0];
     let lock = views::lock(&recorded.revision, path, 99).unwrap();
     let pending = lock.waiters[0].clone();

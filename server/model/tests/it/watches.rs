@@ -7,8 +7,8 @@ use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{SessionId, Severity};
 
 use crate::declared::{declaration, declarations};
-use crate::findings::{expect, find, findings, nth_child};
-use crate::fixture_tree::{TestTree, at, guid, hex, watches};
+use crate::findings::{expect_finding, find, findings, nth_child};
+use crate::test_tree::{TestTree, at, guid, hex, watches};
 
 /// The revision after two reports of the servers, a few seconds apart.
 fn with_reports(revision: &Revision, reports: [SessionReport; 2]) -> Revision {
@@ -32,7 +32,7 @@ fn waiter_without_watch_never_wakes() {
     let healthy: &[(&str, &[i64])] = &[(&first, &[2]), (&second, &[3])];
     assert_eq!(findings(&with_same_reports(&now, "/l", healthy)), []);
     let silent: &[(&str, &[i64])] = &[(&first, &[2])];
-    let finding = expect(&with_same_reports(&now, "/l", silent), "never_wakes");
+    let finding = expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
     assert_eq!((finding.severity, finding.members), (Severity::Critical, vec![at(&nth_child(&zk, "/l", 2))]));
 
     let once = with_reports(&now, [watches(&now, "/l", 2, healthy), watches(&now, "/l", 5, silent)]);
@@ -54,7 +54,7 @@ fn declared_lock_has_no_silent_waiters() {
     let declared = now.with_declarations(declarations([ours]), now.at);
     let silent = nth_child(&zk, "/l", 0);
     let silent: &[(&str, &[i64])] = &[(&silent, &[2])];
-    expect(&with_same_reports(&now, "/l", silent), "never_wakes");
+    expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
     assert_eq!(findings(&with_same_reports(&declared, "/l", silent)), []);
 }
 
@@ -64,7 +64,7 @@ fn waiter_of_deleted_predecessor_is_reported() {
     zk.kazoo("/l", &[1, 2]);
     let deleted = format!("/l/{}__lock__0000000000", hex(4_711));
     let now = with_same_reports(&zk.revision(), "/l", &[(&deleted, &[2])]);
-    assert!(expect(&now, "predecessor_gone").sentence.contains(&hex(4_711)));
+    assert!(expect_finding(&now, "predecessor_gone").sentence.contains(&hex(4_711)));
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn reader_that_watches_later_writer_is_reported() {
     let (writer, reader, later) = (name("lock", 0), name("rlock", 1), name("lock", 2));
     assert_eq!(findings(&with_same_reports(&now, "/l", &[(&writer, &[2]), (&reader, &[3])])), []);
     let stuck = with_same_reports(&now, "/l", &[(&later, &[2]), (&reader, &[3])]);
-    assert!(expect(&stuck, "watches_later").sentence.contains("kazoo before 2.9"));
+    assert!(expect_finding(&stuck, "watches_later").sentence.contains("kazoo before 2.9"));
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn watching_session_without_znode_is_reported() {
     let now = zk.revision();
     let first = nth_child(&zk, "/l", 0);
     let watched: &[(&str, &[i64])] = &[(&first, &[2, 9])];
-    let finding = expect(&with_same_reports(&now, "/l", watched), "phantom_waiter");
+    let finding = expect_finding(&with_same_reports(&now, "/l", watched), "phantom_waiter");
     assert!(finding.sentence.contains(&SessionId(9).to_string()));
     assert_eq!(finding.severity, Severity::Info);
     assert!(
@@ -119,7 +119,7 @@ fn children(zk: &TestTree, directory: &str, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn predecessor_that_just_left_is_no_problem() {
+fn predecessor_that_just_left_is_not_a_problem() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
     let [first, second] = children(&zk, "/l", 2).try_into().unwrap();
@@ -137,7 +137,7 @@ fn predecessor_that_just_left_is_no_problem() {
 }
 
 #[test]
-fn curator_reader_after_released_writer_is_no_problem() {
+fn curator_reader_after_released_writer_is_not_a_problem() {
     let mut zk = TestTree::default();
     let name = |kind: &str, number: u32| format!("/l/_c_{}-__{kind}__{number:010}", guid(number));
     let (writer, next, reader) = (name("WRIT", 0), name("WRIT", 1), name("READ", 2));
@@ -161,13 +161,13 @@ fn repeated_report_counts_once() {
     let both = once.with_session_report(second.clone(), second.at);
     let repeated = both.with_session_report(second.clone(), second.at);
     assert_eq!(
-        (expect(&both, "never_wakes"), expect(&repeated, "never_wakes").severity),
-        (expect(&repeated, "never_wakes"), Severity::Critical)
+        (expect_finding(&both, "never_wakes"), expect_finding(&repeated, "never_wakes").severity),
+        (expect_finding(&repeated, "never_wakes"), Severity::Critical)
     );
 }
 
 #[test]
-fn waiters_with_child_watches_are_no_problem() {
+fn waiters_with_child_watches_are_not_a_problem() {
     // Mesos and many hand-written locks watch the children of the directory, which no server reports.
     for (path, name) in
         [("/mesos", "json.info_"), ("/jobs", "writelock_"), ("/app/lock", "lock-"), ("/_zklocking/a", "ex")]
@@ -183,7 +183,7 @@ fn waiters_with_child_watches_are_no_problem() {
 }
 
 #[test]
-fn observers_of_elections_are_no_phantoms() {
+fn observers_of_elections_are_not_a_phantoms() {
     let mut zk = TestTree::default();
     zk.create("/controller", 1, br#"{"version":1,"brokerid":1}"#);
     zk.dir("/controller_epoch");
@@ -197,7 +197,7 @@ fn observers_of_elections_are_no_phantoms() {
     let (lease, first) = (nth_child(&zk, "/s", 0), nth_child(&zk, "/s-__lock__", 0));
     let now = with_same_reports(&zk.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
     assert!(
-        expect(&now, "phantom_waiter").sentence.contains(&SessionId(8).to_string()),
+        expect_finding(&now, "phantom_waiter").sentence.contains(&SessionId(8).to_string()),
         "nobody queues behind a lease"
     );
 }

@@ -6,8 +6,8 @@ use zooscope_model::{Restoration, Revision, SavedZnode, TreeLimit, deletable_tre
 use zooscope_protocol::action::{Batch, Create, CreateMode, Restore, SetData};
 use zooscope_protocol::{Action, Bytes, Plan, PlanMessage, RefusalCode, Step, Target, Zxid};
 
-use crate::fixture_tree::{TestTree, at, watches};
 use crate::item_plans::try_plan;
+use crate::test_tree::{TestTree, at, watches};
 
 fn seen(revision: &Revision, path: &str) -> Target {
     let stat = *revision.tree.get(&at(path)).unwrap().stat();

@@ -2,17 +2,17 @@
 
 use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
 
-use super::{Layout, LockCounts};
+use super::{Contenders, LockCounts};
 use crate::members::{MemberDirectory, Position};
 use crate::saturating_u32;
 
-pub(super) struct Line<'a> {
+pub(super) struct OrderedLock<'a> {
     /// One for each kind of members.
     pub(super) directories: Vec<MemberDirectory<'a>>,
     /// `None` if it depends on the name.
     pub(super) mode: Option<LockMode>,
     /// How many of the first members hold.
-    pub(super) held: usize,
+    pub(super) max_holders: usize,
     pub(super) state: MemberState,
     pub(super) waits_for: WaitsFor,
 }
@@ -22,7 +22,7 @@ pub(super) enum WaitsFor {
     Znode(Option<ZnodePath>),
 }
 
-impl<'a> Line<'a> {
+impl<'a> OrderedLock<'a> {
     fn len(&self) -> usize {
         self.directories.iter().map(|directory| directory.members.len()).sum()
     }
@@ -60,27 +60,27 @@ impl<'a> Line<'a> {
     }
 }
 
-impl Layout for Line<'_> {
+impl Contenders for OrderedLock<'_> {
     fn counts(&self) -> LockCounts {
         let all = self.len();
-        let held = all.min(self.held);
+        let held = all.min(self.max_holders);
         LockCounts { held_by: saturating_u32(held), blocked: saturating_u32(all - held), waiting_since: None }
     }
 
     fn holders(&self, limit: usize) -> Vec<Member> {
-        self.slice(0, limit.min(self.held), true)
+        self.slice(0, limit.min(self.max_holders), true)
     }
 
     fn waiters(&self, limit: usize) -> Vec<Member> {
-        self.slice(self.held, limit, false)
+        self.slice(self.max_holders, limit, false)
     }
 
     fn member(&self, path: &ZnodePath) -> Option<Member> {
         let find = |directory| Some((directory, MemberDirectory::position(directory, path)?));
         let (directory, position) = self.directories.iter().find_map(find)?;
         // Either all members hold or only a few, so this is fast.
-        let holds = self.held >= self.len()
-            || self.positions(0, self.held).iter().any(|(holder, _)| **holder == position);
+        let holds = self.max_holders >= self.len()
+            || self.positions(0, self.max_holders).iter().any(|(holder, _)| **holder == position);
         self.to_member(directory, &position, holds)
     }
 }

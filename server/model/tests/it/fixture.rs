@@ -11,14 +11,14 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Stat, Timestamp, ZnodePath, 
 
 /// A recorded tree with the reports of its clients.
 #[derive(Debug)]
-pub(crate) struct Recorded {
+pub(crate) struct Fixture {
     /// The tree as the first live revision.
     pub(crate) revision: Revision,
     /// The reports of the clients.
     pub(crate) expected: Value,
 }
 
-impl Recorded {
+impl Fixture {
     /// A recording of a recipe.
     pub(crate) fn tree(name: &str) -> Self {
         Self::read(&format!("trees/{name}.json"))
@@ -75,7 +75,7 @@ impl Recorded {
 
     /// Checks that exactly these paths are expected, in any order.
     #[track_caller]
-    pub(crate) fn expects(&self, key: &str, found: &[&ZnodePath]) {
+    pub(crate) fn assert_paths(&self, key: &str, found: &[&ZnodePath]) {
         let expected: BTreeSet<&str> = self.texts(key).into_iter().collect();
         let found: BTreeSet<&str> = found.iter().map(|path| path.as_str()).collect();
         assert_eq!(found, expected, "{key}");
@@ -83,13 +83,13 @@ impl Recorded {
 
     /// Checks that these paths are expected in this order.
     #[track_caller]
-    pub(crate) fn expects_in_order(&self, key: &str, found: &[&ZnodePath]) {
+    pub(crate) fn assert_order(&self, key: &str, found: &[&ZnodePath]) {
         assert_eq!(found.iter().map(|path| path.as_str()).collect::<Vec<_>>(), self.texts(key), "{key}");
     }
 
     /// Checks that these texts are expected in this order.
     #[track_caller]
-    pub(crate) fn expects_texts(&self, key: &str, found: &[String]) {
+    pub(crate) fn assert_texts(&self, key: &str, found: &[String]) {
         assert_eq!(found, self.texts(key), "{key}");
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zooscope_model::{LockWatches, PutResult, Record, Revision, SessionReport, Tree};
 use zooscope_protocol::{ClientInfo, ClusterStatus, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
-use crate::recorded::info;
+use crate::fixture::info;
 
 /// The tree of a ZooKeeper server. Each transaction takes one second.
 #[derive(Debug, Default, Clone)]

@@ -1,25 +1,25 @@
 //! Recorded trees: the recognised locks and queues match what the clients reported.
 
-use crate::recorded::Recorded;
+use crate::fixture::Fixture;
 use zooscope_model::views;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{Confidence, Item, Lock, LockKind, Member, MemberState, Queue, QueueKind, ZnodePath};
 
 /// All locks with all their members, by path.
-fn locks(recorded: &Recorded) -> Vec<Lock> {
+fn locks(recorded: &Fixture) -> Vec<Lock> {
     let revision = &recorded.revision;
     let paths = views::lock_paths(revision, "", LockSort::Path);
     paths.iter().map(|path| views::lock(revision, path, usize::MAX).unwrap()).collect()
 }
 
-fn queues(recorded: &Recorded) -> Vec<Queue> {
+fn queues(recorded: &Fixture) -> Vec<Queue> {
     let revision = &recorded.revision;
     let paths = views::queue_paths(revision, "", QueueSort::Path);
     paths.iter().map(|path| views::queue(revision, path).unwrap()).collect()
 }
 
-fn items(recorded: &Recorded, queue: &Queue) -> Vec<Item> {
+fn items(recorded: &Fixture, queue: &Queue) -> Vec<Item> {
     views::items(&recorded.revision, &queue.path, 0, usize::MAX).unwrap()
 }
 
@@ -28,8 +28,8 @@ fn paths<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<&'a ZnodePath
 }
 
 /// Checks that all locks have this kind and recipe, and the holders and waiters that the clients reported.
-fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Recorded {
-    let recorded = Recorded::tree(name);
+fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
+    let recorded = Fixture::tree(name);
     let locks = locks(&recorded);
     assert_eq!(queues(&recorded), [], "there is no queue");
     for lock in &locks {
@@ -47,14 +47,14 @@ fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Recorded {
     }
     let held = paths(locks.iter().flat_map(|lock| &lock.holders));
     let waiting = paths(locks.iter().flat_map(|lock| &lock.waiters));
-    recorded.expects("holders", &held);
-    recorded.expects("waiters", &waiting);
+    recorded.assert_paths("holders", &held);
+    recorded.assert_paths("waiters", &waiting);
     recorded
 }
 
 /// Checks that the only queue has this kind and recipe, and the depth and order that the clients reported.
-fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Recorded, Queue) {
-    let recorded = Recorded::tree(name);
+fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
+    let recorded = Fixture::tree(name);
     assert_eq!(locks(&recorded), [], "there is no lock");
     let [queue] = queues(&recorded).try_into().unwrap();
     assert_eq!(queue.kind, kind);
@@ -64,7 +64,7 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Recorded, Queue) {
     assert_eq!(queue.depth as usize, items.len());
     assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()));
     if !recorded.expected["order"].is_null() {
-        recorded.expects_in_order("order", &items.iter().map(|item| &item.path).collect::<Vec<_>>());
+        recorded.assert_order("order", &items.iter().map(|item| &item.path).collect::<Vec<_>>());
     }
     let after_first = views::items_after(&recorded.revision, &queue.path, Some(&items[0].name), 9).unwrap();
     assert_eq!(after_first, items[1..]);
@@ -72,7 +72,7 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Recorded, Queue) {
 }
 
 /// Checks that neither locks nor queues are recognised.
-fn check_nothing_found(recorded: &Recorded) {
+fn check_nothing_found(recorded: &Fixture) {
     assert_eq!(locks(recorded), []);
     assert_eq!(queues(recorded), []);
 }
@@ -128,7 +128,7 @@ fn kazoo_self_wait_is_reported_but_no_deadlock() {
 }
 
 #[test]
-fn curator_contenders_of_one_session_are_no_deadlock() {
+fn curator_contenders_of_one_session_are_not_a_deadlock() {
     let recorded = check_lock("curator-5.7-mutex-same-session", LockKind::Mutex, "curator.InterProcessMutex");
     assert_eq!(zooscope_model::deadlocks(&recorded.revision), []);
 }
@@ -184,7 +184,7 @@ curator_semaphores! {
 #[test]
 fn wedged_curator_semaphore_is_recognised() {
     // One tree shows a holder and a waiter. Only time shows that the semaphore is wedged.
-    let [lock] = locks(&Recorded::tree("curator-5.7-semaphore-wedged")).try_into().unwrap();
+    let [lock] = locks(&Fixture::tree("curator-5.7-semaphore-wedged")).try_into().unwrap();
     assert_eq!(lock.kind, LockKind::Semaphore);
     assert_eq!(lock.held_by + lock.blocked, 2);
 }
@@ -220,12 +220,12 @@ fn curator_priority_queue() {
     let priorities: Vec<_> = items.iter().map(|item| item.priority).collect();
     assert_eq!(priorities, [Some(-3), Some(0), Some(5), Some(1000)]);
     let payloads: Vec<_> = items.iter().map(|item| item.preview.text().unwrap().to_owned()).collect();
-    recorded.expects_texts("order_payload", &payloads);
+    recorded.assert_texts("order_payload", &payloads);
 }
 
 #[test]
 fn curator_delay_queue_is_sorted_by_time() {
-    let recorded = Recorded::tree("curator-5.7-delay-queue");
+    let recorded = Fixture::tree("curator-5.7-delay-queue");
     let [queue] = queues(&recorded).try_into().unwrap();
     assert_eq!(queue.kind, QueueKind::Delay);
     let items = items(&recorded, &queue);
@@ -243,7 +243,7 @@ fn curator_delay_queue_is_sorted_by_time() {
 
 #[test]
 fn curator_queue_with_lock_path_shows_taken_items() {
-    let recorded = Recorded::tree("curator-5.7-queue-lockpath");
+    let recorded = Fixture::tree("curator-5.7-queue-lockpath");
     let [queue] = queues(&recorded).try_into().unwrap();
     assert_eq!((queue.depth, queue.in_flight, queue.consumers), (3, Some(1), Some(1)));
     let taken: Vec<_> = items(&recorded, &queue)
@@ -258,7 +258,7 @@ fn curator_queue_with_lock_path_shows_taken_items() {
 
 #[test]
 fn kazoo_locking_queue_shows_taken_items() {
-    let recorded = Recorded::tree("kazoo-2.11-locking-queue");
+    let recorded = Fixture::tree("kazoo-2.11-locking-queue");
     let [queue] = queues(&recorded).try_into().unwrap();
     assert_eq!(queue.kind, QueueKind::Locking);
     assert_eq!((queue.depth, queue.in_flight, queue.consumers), (3, Some(1), Some(1)));
@@ -286,23 +286,23 @@ fn taskflow_job_board_shows_claims() {
 
 #[test]
 fn tooz_group_has_an_election() {
-    let recorded = Recorded::tree("tooz-group-election");
+    let recorded = Fixture::tree("tooz-group-election");
     let [group, election] = locks(&recorded).try_into().unwrap();
     assert_eq!((group.kind, group.findings.len()), (LockKind::Group, 0));
-    recorded.expects("members", &paths(&group.holders));
-    recorded.expects("leader", &paths(&election.holders));
+    recorded.assert_paths("members", &paths(&group.holders));
+    recorded.assert_paths("leader", &paths(&election.holders));
 }
 
 /// Checks that the only group or barrier has the members that the clients reported, all in this state.
 fn check_group(name: &str, kind: LockKind, recipe: &str, key: &str, state: MemberState) -> Lock {
-    let recorded = Recorded::tree(name);
+    let recorded = Fixture::tree(name);
     assert_eq!(queues(&recorded), []);
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!(lock.kind, kind);
     assert_eq!(lock.recipe.to_string(), recipe);
     let members: Vec<_> = lock.holders.iter().chain(&lock.waiters).collect();
     assert!(members.iter().all(|member| member.state == state), "{members:?}");
-    recorded.expects(key, &paths(members));
+    recorded.assert_paths(key, &paths(members));
     lock
 }
 
@@ -345,7 +345,7 @@ barriers_of! {
 
 #[test]
 fn set_partitioner_has_locks_and_a_group() {
-    let recorded = Recorded::tree("kazoo-2.11-set-partitioner");
+    let recorded = Fixture::tree("kazoo-2.11-set-partitioner");
     assert_eq!(queues(&recorded), []);
     let (groups, partitions): (Vec<_>, Vec<_>) =
         locks(&recorded).into_iter().partition(|lock| lock.kind == LockKind::Group);
@@ -366,7 +366,7 @@ fn set_partitioner_has_locks_and_a_group() {
 
 #[test]
 fn kazoo_lease_shows_holder_and_end() {
-    let recorded = Recorded::tree("kazoo-2.11-nonblocking-lease");
+    let recorded = Fixture::tree("kazoo-2.11-nonblocking-lease");
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!((lock.kind, lock.recipe.to_string().as_str()), (LockKind::Lease, "kazoo.NonBlockingLease"));
     assert_eq!(lock.holders[0].identity.as_deref(), recorded.expected["holder"].as_str());
@@ -378,7 +378,7 @@ fn kazoo_lease_shows_holder_and_end() {
 
 #[test]
 fn kazoo_multi_lease_has_one_lock_per_place() {
-    let recorded = Recorded::tree("kazoo-2.11-multi-nonblocking-lease");
+    let recorded = Fixture::tree("kazoo-2.11-multi-nonblocking-lease");
     let locks = locks(&recorded);
     let obtained = recorded.expected["obtained"]
         .as_array()
@@ -391,32 +391,32 @@ fn kazoo_multi_lease_has_one_lock_per_place() {
 
 #[test]
 fn hadoop_elector_is_never_released() {
-    let recorded = Recorded::tree("hadoop-active-standby-elector");
+    let recorded = Fixture::tree("hadoop-active-standby-elector");
     let [lock] = locks(&recorded).try_into().unwrap();
     assert_eq!(
         (lock.kind, lock.recipe.to_string().as_str()),
         (LockKind::Election, "hadoop.ActiveStandbyElector")
     );
-    recorded.expects("holders", &paths(&lock.holders));
-    recorded.expects("waiters", &paths(&lock.waiters));
+    recorded.assert_paths("holders", &paths(&lock.holders));
+    recorded.assert_paths("waiters", &paths(&lock.waiters));
     assert_eq!(lock.holders[0].identity.as_deref(), Some("data-of-nn1:8020"));
     assert!(lock.hands_off.is_some());
 }
 
 #[test]
 fn patroni_leader_and_members_are_never_released() {
-    let recorded = Recorded::tree("patroni");
+    let recorded = Fixture::tree("patroni");
     let [leader, members] = locks(&recorded).try_into().unwrap();
     assert_eq!((leader.kind, members.kind), (LockKind::Election, LockKind::Group));
-    recorded.expects("holders", &paths(&leader.holders));
-    recorded.expects("members", &paths(&members.holders));
+    recorded.assert_paths("holders", &paths(&leader.holders));
+    recorded.assert_paths("members", &paths(&members.holders));
     assert_eq!(leader.holders[0].identity.as_deref(), Some("pg0"));
     assert!(leader.hands_off.is_some() && members.hands_off.is_some());
 }
 
 #[test]
 fn clickhouse_queues_and_election_allow_no_action() {
-    let recorded = Recorded::not_lock("clickhouse-replicated");
+    let recorded = Fixture::not_lock("clickhouse-replicated");
     let [election] = locks(&recorded).try_into().unwrap();
     assert_eq!(election.recipe.to_string(), "clickhouse.LeaderElection");
     assert_eq!(election.holders[0].identity.as_deref(), Some("r1"));
@@ -443,7 +443,7 @@ macro_rules! neither {
     ($($test:ident: $read:ident($file:literal);)*) => {
         $(#[test]
         fn $test() {
-            check_nothing_found(&Recorded::$read($file));
+            check_nothing_found(&Fixture::$read($file));
         })*
     };
 }
@@ -459,8 +459,8 @@ neither! {
 
 #[test]
 fn every_recorded_tree_has_a_test() {
-    let source = include_str!("fixtures.rs");
-    for file in Recorded::files() {
+    let source = include_str!("recognition.rs");
+    for file in Fixture::files() {
         assert!(source.contains(&format!("\"{file}\"")), "{file} has no test");
     }
 }
@@ -470,7 +470,7 @@ fn idle_lock_and_empty_queue_stay_visible() {
     for (file, path) in
         [("kazoo-2.11-lock", "/r/kazoo-2.11/lock"), ("curator-5.7-queue", "/r/curator-5.7/queue")]
     {
-        let Recorded { revision, .. } = Recorded::tree(file);
+        let Fixture { revision, .. } = Fixture::tree(file);
         let path = ZnodePath::parse(path).unwrap();
         let before = (views::lock(&revision, &path, 9), views::queue(&revision, &path));
         let mut tree = revision.tree.clone();
