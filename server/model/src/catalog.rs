@@ -2,7 +2,7 @@
 //!
 //! Invariant: an updated catalogue equals one that is built from scratch.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -15,7 +15,8 @@ use crate::recipes::{
     DetectedLock, DetectedQueue, Detection, dependent_directories, detect, is_single_lock_name,
     lock_by_recipe, may_be_single_lock,
 };
-use crate::tree::{Difference, Name, Tree, Znode};
+use crate::set_entry;
+use crate::tree::{Difference, Name, Tree, Znode, names_by_parent};
 
 mod directories;
 mod ephemerals;
@@ -36,13 +37,6 @@ pub struct Catalog {
     pub(crate) queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
     pub(crate) ephemerals: EphemeralIndex,
     pub(crate) directories: Directories,
-}
-
-/// A catalogue after an update, and the directories that were examined again.
-#[derive(Debug)]
-pub(crate) struct CatalogUpdate {
-    pub(crate) catalog: Catalog,
-    pub(crate) changed: BTreeSet<ZnodePath>,
 }
 
 impl Catalog {
@@ -110,44 +104,45 @@ impl Catalog {
         before.len() == 1 && after.len() > 1_000
     }
 
-    /// Updates the catalogue of the tree `before` to the tree `after`.
-    pub(crate) fn updated(&self, before: &Tree, after: &Tree, differences: &[Difference]) -> CatalogUpdate {
+    /// Updates the catalogue of the tree `before` to the tree `after`. Returns the directories that were examined again.
+    pub(crate) fn update(
+        &mut self,
+        before: &Tree,
+        after: &Tree,
+        differences: &[Difference],
+    ) -> BTreeSet<ZnodePath> {
         if Self::is_first_scan(before, after) {
-            let catalog = Self::of(after, self.declarations.clone());
-            let changed = catalog.locks.keys().chain(catalog.queues.keys()).cloned().collect();
-            return CatalogUpdate { catalog, changed };
+            *self = Self::of(after, self.declarations.clone());
+            return self.locks.keys().chain(self.queues.keys()).cloned().collect();
         }
-        let mut catalog = self.clone();
         let mut changed = BTreeSet::new();
-        let mut children: BTreeMap<ZnodePath, Vec<&str>> = BTreeMap::new();
+        let mut children = names_by_parent(differences);
         for Difference { path, .. } in differences {
             dependent_directories(path, &mut changed);
-            catalog.ephemerals.update(path, before, after);
-            if !catalog.watching_predecessors.is_empty()
-                && !catalog.watches_predecessors(path, after.get(path))
-            {
-                catalog.watching_predecessors.remove(path);
+            self.ephemerals.update(path, before, after);
+            if !self.watching_predecessors.is_empty() && !self.watches_predecessors(path, after.get(path)) {
+                self.watching_predecessors.remove(path);
             }
             if !self.declarations.is_empty() {
                 // An empty directory is a lock or a queue if it is declared.
                 children.entry(path.clone()).or_default();
             }
-            if let Some(parent) = path.parent() {
-                children.entry(parent).or_default().push(path.name());
-            }
         }
         for (directory, names) in &children {
             dependent_directories(directory, &mut changed);
-            catalog.update_members(before.get(directory), after.get(directory), directory, names);
+            self.update_members(before.get(directory), after.get(directory), directory, names);
         }
-        catalog.directories.update(before, after, differences);
-        catalog.detect_at(after, &changed);
-        CatalogUpdate { catalog, changed }
+        self.directories.update(before, after, differences);
+        self.detect_at(after, &changed);
+        changed
     }
 
-    /// Replaces the declarations. Examines only the directories that the old or the new ones match.
-    pub(crate) fn redeclared(&self, tree: &Tree, declarations: Arc<Declarations>) -> CatalogUpdate {
-        let mut catalog = self.clone();
+    /// Examines only the directories that the old or the new declarations match. Returns those that may have changed.
+    pub(crate) fn set_declarations(
+        &mut self,
+        tree: &Tree,
+        declarations: Arc<Declarations>,
+    ) -> BTreeSet<ZnodePath> {
         let mut changed = BTreeSet::new();
         let mut directories = declarations.directories(tree);
         let declared = self.member_indexes.iter().filter(|(_, index)| index.declared.is_some());
@@ -155,36 +150,26 @@ impl Catalog {
         for path in &directories {
             let new = declarations.of(path);
             let old = self.member_indexes.get(path).and_then(|index| index.declared.as_ref());
-            if old == new {
-                continue;
+            if old != new {
+                let index = tree.get(path).and_then(|znode| MemberIndex::of(znode, new));
+                set_entry(&mut self.member_indexes, path, index);
+                dependent_directories(path, &mut changed);
             }
-            match tree.get(path).and_then(|znode| MemberIndex::of(znode, new)) {
-                Some(index) => drop(catalog.member_indexes.insert(path.clone(), index)),
-                None => drop(catalog.member_indexes.remove(path)),
-            }
-            dependent_directories(path, &mut changed);
         }
-        catalog.declarations = declarations;
-        catalog.detect_at(tree, &changed);
-        CatalogUpdate { catalog, changed }
+        self.declarations = declarations;
+        self.detect_at(tree, &changed);
+        changed
     }
 
     /// Marks directories whose members watch their predecessors according to the servers. They may be locks.
-    pub(crate) fn with_watching_predecessors(&self, tree: &Tree, directories: &[ZnodePath]) -> CatalogUpdate {
-        let mut catalog = self.clone();
-        let mut changed = BTreeSet::new();
+    pub(crate) fn mark_watching_predecessors(&mut self, tree: &Tree, directories: &BTreeSet<ZnodePath>) {
         for path in directories {
-            let (Some(znode), Some(index)) = (tree.get(path), self.member_indexes.get(path)) else {
-                continue;
-            };
-            catalog.watching_predecessors.insert(path.clone(), znode.stat().czxid);
-            let mut index = MemberIndex::clone(index);
-            index.watches_predecessors = true;
-            catalog.member_indexes.insert(path.clone(), Arc::new(index));
-            changed.insert(path.clone());
+            if let (Some(znode), Some(index)) = (tree.get(path), self.member_indexes.get_mut(path)) {
+                self.watching_predecessors.insert(path.clone(), znode.stat().czxid);
+                Arc::make_mut(index).watches_predecessors = true;
+            }
         }
-        catalog.detect_at(tree, &changed);
-        CatalogUpdate { catalog, changed }
+        self.detect_at(tree, directories);
     }
 
     fn watches_predecessors(&self, path: &ZnodePath, znode: Option<&Znode>) -> bool {
@@ -230,13 +215,8 @@ impl Catalog {
                 index.add(new);
             }
         }
-        if !changed {
-            return;
-        }
-        if index.is_empty() {
-            self.member_indexes.remove(path);
-        } else {
-            self.member_indexes.insert(path.clone(), Arc::new(index));
+        if changed {
+            set_entry(&mut self.member_indexes, path, (!index.is_empty()).then(|| Arc::new(index)));
         }
     }
 
@@ -256,18 +236,14 @@ impl Catalog {
 
 /// Keeps the allocation of an equal value, so that pointers can be compared.
 fn store<T: PartialEq>(map: &mut OrdMap<ZnodePath, Arc<T>>, path: &ZnodePath, value: Option<T>) {
-    match value {
-        None => drop(map.remove(path)),
-        Some(value) if map.get(path).is_some_and(|known| **known == value) => {}
-        Some(value) => drop(map.insert(path.clone(), Arc::new(value))),
+    if map.get(path).map(Arc::as_ref) != value.as_ref() {
+        set_entry(map, path, value.map(Arc::new));
     }
 }
 
 /// Adds 1 to the count of a key, or subtracts it. Keys with the count 0 are not stored.
-fn count<K: Ord + Clone>(counts: &mut OrdMap<K, u32>, key: K, add: bool) {
-    let count = counts.get(&key).copied().unwrap_or(0);
-    match if add { count.saturating_add(1) } else { count.saturating_sub(1) } {
-        0 => drop(counts.remove(&key)),
-        count => drop(counts.insert(key, count)),
-    }
+fn count<K: Ord + Clone>(counts: &mut OrdMap<K, u32>, key: &K, add: bool) {
+    let count = counts.get(key).copied().unwrap_or(0);
+    let count = if add { count.saturating_add(1) } else { count.saturating_sub(1) };
+    set_entry(counts, key, (count > 0).then_some(count));
 }

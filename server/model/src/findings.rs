@@ -147,7 +147,8 @@ fn deadlock(deadlock: &Deadlock) -> Finding {
 fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
     const MIN_DIRECTORIES: u32 = 50;
     const MAX_SCANNED: usize = 256;
-    for (path, count) in state.catalog.directories.left_over(MIN_DIRECTORIES) {
+    let parents = state.catalog.directories.left_over.iter();
+    for (path, count) in parents.filter(|(_, count)| **count >= MIN_DIRECTORIES) {
         let Some(directory) = state.tree.get(path) else { continue };
         let is_old =
             |created: Timestamp| created.millis_until(state.at) / 1_000 >= state.thresholds.left_over;

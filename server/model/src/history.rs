@@ -1,17 +1,18 @@
 //! State derived from successive revisions: lock tenures, queue rates, and the former content of empty directories.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use zooscope_protocol::{MemberState, QueueKind, Timestamp, ZnodePath, Zxid};
 
-use crate::catalog::{Catalog, CatalogUpdate};
+use crate::catalog::Catalog;
 use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, OrphanedMark};
-use crate::tree::{Difference, Tree};
+use crate::set_entry;
+use crate::tree::{Difference, Tree, names_by_parent};
 
 mod returning_items;
 
@@ -19,7 +20,7 @@ pub(crate) use returning_items::{ReturningItem, ReturningItems};
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
-pub struct History {
+pub(crate) struct History {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
     pub(crate) flows: OrdMap<ZnodePath, Arc<QueueFlow>>,
     /// Locks and queues whose directories are empty, for example between two holders. They cannot be recognised from the tree.
@@ -83,8 +84,12 @@ struct Sample {
 
 /// A step from one revision to the next.
 pub(crate) struct Change<'a> {
-    pub(crate) before: (&'a Tree, &'a Catalog),
-    pub(crate) after: (&'a Tree, &'a CatalogUpdate),
+    pub(crate) old_tree: &'a Tree,
+    pub(crate) old_catalog: &'a Catalog,
+    pub(crate) tree: &'a Tree,
+    pub(crate) catalog: &'a Catalog,
+    /// The directories that the catalogue examined again.
+    pub(crate) changed: &'a BTreeSet<ZnodePath>,
     pub(crate) differences: &'a [Difference],
     pub(crate) at: Timestamp,
     /// Whether the console saw every change in between.
@@ -92,79 +97,56 @@ pub(crate) struct Change<'a> {
 }
 
 impl History {
-    pub(crate) fn after_change(&self, change: &Change<'_>) -> Self {
-        let mut history = self.clone();
-        let (_, CatalogUpdate { catalog, changed }) = change.after;
+    pub(crate) fn update(&mut self, change: &Change<'_>) {
+        let Change { catalog, changed, .. } = *change;
         for path in changed {
-            history.observe_idle(path, change);
-            match catalog.locks.get(path) {
-                Some(lock) => history.observe_lock(path, lock, change),
-                None => {
-                    history.tenures.remove(path);
-                    history.stalled_leases.remove(path);
-                }
-            }
-            history.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
-            if !catalog.queues.contains_key(path) && !history.idle_queues.contains_key(path) {
-                history.flows.remove(path);
-                history.returning_items.remove(path);
+            self.observe_idle(path, change);
+            self.observe_lock(path, change);
+            self.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
+            if !catalog.queues.contains_key(path) && !self.idle_queues.contains_key(path) {
+                self.flows.remove(path);
+                self.returning_items.remove(path);
             }
         }
-        history.observe_items(change);
-        history
+        self.observe_items(change);
     }
 
     fn observe_items(&mut self, change: &Change<'_>) {
-        let ((before, earlier), (after, CatalogUpdate { catalog, changed })) = (change.before, change.after);
+        let Change { old_tree, old_catalog, tree, catalog, changed, .. } = *change;
         let queue_at = |path: &ZnodePath| {
-            let queue = catalog.queues.get(path).or_else(|| earlier.queues.get(path));
+            let queue = catalog.queues.get(path).or_else(|| old_catalog.queues.get(path));
             queue.or_else(|| self.idle_queues.get(path)).cloned()
         };
         let queues: Vec<_> = changed.iter().filter_map(|path| Some((path, queue_at(path)?))).collect();
         if queues.is_empty() {
             return;
         }
-        let mut names: returning_items::ChangedNames<'_> = BTreeMap::new();
-        for difference in change.differences {
-            if let Some(parent) = difference.path.parent() {
-                names.entry(parent).or_default().push(difference.path.name());
-            }
-        }
+        let names = names_by_parent(change.differences);
         for (path, queue) in queues {
             // Systems requeue at their own pace, and dead letters are meant to stay. Marks among the items look like items.
             let is_ignored = queue.recipe.hands_off.is_some()
                 || queue.kind == QueueKind::DeadLetter
                 || queue.taken.as_ref() == Some(&queue.items);
-            if is_ignored || after.get(&queue.items).is_none() {
+            if is_ignored || tree.get(&queue.items).is_none() {
                 self.returning_items.remove(path);
                 continue;
             }
             let mut items = self.returning_items.get(path).cloned().unwrap_or_default();
-            items.update(&queue, &names, (before, after), change.at);
-            self.store_returning_items(path, items);
-        }
-    }
-
-    fn store_returning_items(&mut self, queue: &ZnodePath, items: ReturningItems) {
-        if items.is_empty() {
-            self.returning_items.remove(queue);
-        } else {
-            self.returning_items.insert(queue.clone(), items);
+            items.update(&queue, &names, old_tree, tree, change.at);
+            set_entry(&mut self.returning_items, path, (!items.is_empty()).then_some(items));
         }
     }
 
     /// Remembers the locks and queues whose directories became empty, until they are deleted or recognised again.
     fn observe_idle(&mut self, path: &ZnodePath, change: &Change<'_>) {
-        let ((_, before), (tree, CatalogUpdate { catalog, .. })) = (change.before, change.after);
+        let Change { old_catalog: before, tree, catalog, .. } = *change;
         let is_known = catalog.locks.contains_key(path) || catalog.queues.contains_key(path);
         let znode = tree.get(path).filter(|_| !is_known);
         // A declared directory is recognised even if it is empty.
         let lock = before.locks.get(path).filter(|lock| lock.recipe.declared.is_none());
         let lock = lock.or_else(|| self.idle_locks.get(path)).map(|lock| lock.idle());
-        match lock.filter(|lock| znode.is_some_and(|znode| lock.is_empty(znode))) {
-            Some(lock) => drop(self.idle_locks.insert(path.clone(), Arc::new(lock))),
-            None => drop(self.idle_locks.remove(path)),
-        }
+        let lock = lock.filter(|lock| znode.is_some_and(|znode| lock.is_empty(znode)));
+        set_entry(&mut self.idle_locks, path, lock.map(Arc::new));
         if znode.is_none_or(|znode| znode.child_count() != 0) {
             self.idle_queues.remove(path);
         } else if let Some(queue) = before.queues.get(path).filter(|queue| queue.recipe.declared.is_none()) {
@@ -186,19 +168,14 @@ impl History {
         self.orphans.insert(path.clone(), Arc::new(orphans));
     }
 
-    fn observe_lock(&mut self, path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) {
-        let (tree, CatalogUpdate { catalog, .. }) = change.after;
-        let directory = catalog.directory(tree, path);
-        match directory.and_then(|directory| stalled_lease(&directory, lock)) {
-            None => drop(self.stalled_leases.remove(path)),
-            Some((lease, czxid)) => {
-                if self.stalled_leases.get(path).is_none_or(|known| known.czxid != czxid) {
-                    let stalled = StalledLease { lease, czxid, since: change.at };
-                    self.stalled_leases.insert(path.clone(), stalled);
-                }
-            }
+    fn observe_lock(&mut self, path: &ZnodePath, change: &Change<'_>) {
+        let lock = change.catalog.locks.get(path);
+        let lock = lock.and_then(|lock| Some((lock, change.catalog.directory(change.tree, path)?)));
+        let stalled = lock.and_then(|(lock, directory)| stalled_lease(&directory, lock, change.at));
+        if stalled.as_ref().map(|new| new.czxid) != self.stalled_leases.get(path).map(|old| old.czxid) {
+            set_entry(&mut self.stalled_leases, path, stalled);
         }
-        let Some(holder) = directory.and_then(|directory| lock.rule.holders(&directory, 1).pop()) else {
+        let Some(holder) = lock.and_then(|(lock, directory)| lock.rule.holders(&directory, 1).pop()) else {
             self.tenures.remove(path);
             return;
         };
@@ -211,34 +188,30 @@ impl History {
         self.tenures.insert(path.clone(), Tenure { holder: holder.path, czxid: holder.czxid, since, seen });
     }
 
-    /// The history after one second without a change.
-    pub(crate) fn after_tick(&self, catalog: &Catalog, tree: &Tree, at: Timestamp) -> Self {
-        let mut history = self.clone();
+    /// Called once a second.
+    pub(crate) fn tick(&mut self, catalog: &Catalog, tree: &Tree, at: Timestamp) {
         for (path, queue) in catalog.queues.iter().chain(&self.idle_queues) {
-            let mut flow =
-                history.flows.get(path).map_or_else(QueueFlow::default, |flow| QueueFlow::clone(flow));
+            let flow = Arc::make_mut(self.flows.entry(path.clone()).or_default());
             flow.take_sample(queue, tree, at);
             flow.observe_head(QueueItems::of(tree, &catalog.member_indexes, queue), at);
-            history.flows.insert(path.clone(), Arc::new(flow));
         }
-        for (path, items) in self.returning_items.iter().filter(|(_, items)| items.has_old(at)) {
+        for (path, items) in self.returning_items.clone().iter().filter(|(_, items)| items.has_old(at)) {
             let mut items = items.clone();
             items.forget_old(at);
-            history.store_returning_items(path, items);
+            set_entry(&mut self.returning_items, path, (!items.is_empty()).then_some(items));
         }
-        history
     }
 }
 
 /// The pending lease of a Curator semaphore if another one was returned since it was created: then it should have been granted.
-fn stalled_lease(directory: &Directory<'_>, lock: &DetectedLock) -> Option<(ZnodePath, Zxid)> {
+fn stalled_lease(directory: &Directory<'_>, lock: &DetectedLock, since: Timestamp) -> Option<StalledLease> {
     if lock.rule != HolderRule::CuratorSemaphore {
         return None;
     }
     let first = lock.rule.waiters(directory, 1).pop().filter(|first| first.state == MemberState::Pending)?;
     let leases = directory.tree.get(&first.path.parent()?)?.stat();
     // Nobody creates a lease after the pending one, so a later change among the leases was a deletion.
-    (leases.pzxid > first.czxid).then_some((first.path, first.czxid))
+    (leases.pzxid > first.czxid).then_some(StalledLease { lease: first.path, czxid: first.czxid, since })
 }
 
 impl QueueFlow {

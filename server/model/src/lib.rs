@@ -20,7 +20,6 @@ mod wait_graph;
 mod watch_analysis;
 
 pub use catalog::Catalog;
-pub use history::History;
 pub use members::{DeclarationError, Declarations, DeclaredRecipe};
 pub use plan::{
     CheckedTree, Restoration, SavedZnode, TreeLimit, acl_tree, deletable_tree, is_item_away, is_item_free,
@@ -39,4 +38,12 @@ pub use views::{deadlocks, view_content};
 
 fn saturating_u32(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+/// Inserts a value, or removes the entry if there is none.
+fn set_entry<K: Ord + Clone, V: Clone>(map: &mut imbl::OrdMap<K, V>, key: &K, value: Option<V>) {
+    match value {
+        Some(value) => map.insert(key.clone(), value),
+        None => map.remove(key),
+    };
 }

@@ -1,5 +1,7 @@
 //! Locks of unknown programs: directories whose members are named like contenders and each watch their predecessor.
 
+use std::collections::BTreeSet;
+
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::catalog::Catalog;
@@ -25,7 +27,11 @@ pub(crate) fn lock_candidates(tree: &Tree, catalog: &Catalog) -> Vec<ZnodePath> 
 }
 
 /// The candidates whose members all watch their predecessors.
-pub(crate) fn confirmed_candidates(tree: &Tree, catalog: &Catalog, report: &SessionReport) -> Vec<ZnodePath> {
+pub(crate) fn confirmed_candidates(
+    tree: &Tree,
+    catalog: &Catalog,
+    report: &SessionReport,
+) -> BTreeSet<ZnodePath> {
     let unknown = report.watches.iter().filter(|(path, _)| !catalog.locks.contains_key(*path));
     let confirmed = unknown.filter(|(path, watches)| {
         let directory = catalog.directory(tree, path);

@@ -1,16 +1,21 @@
 //! A revision: one published state of a cluster, with its findings and its wait analysis, which are computed on demand.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-use zooscope_protocol::{ClusterInfo, Timestamp};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, RevisionId, Timestamp, ZnodePath};
 
+use crate::catalog::Catalog;
 use crate::findings::Findings;
+use crate::history::Change;
+use crate::holders::HolderRule;
+use crate::lock_candidates::confirmed_candidates;
 use crate::members::Declarations;
 use crate::session_report::SessionReport;
 use crate::state::{ClusterState, Thresholds};
-use crate::tree::Tree;
+use crate::tree::{Difference, Tree, diff};
 use crate::wait_graph::{KnownDeadlocks, WaitAnalysis};
 
 mod recorded;
@@ -42,40 +47,105 @@ impl Revision {
     }
 
     /// The next revision, with this tree. Processes only the differences between the trees.
-    pub fn next(&self, tree: Tree, info: ClusterInfo, at: Timestamp) -> Self {
-        let is_same = self.tree.is_same(&tree);
-        let (state, locks_changed) = self.state.next(tree, info, at);
-        self.followed_by(state, is_same || (!locks_changed && self.has_confirmed_deadlocks()))
+    pub fn next(&self, tree: Tree, mut info: ClusterInfo, at: Timestamp) -> Self {
+        let is_complete = self.info.status == ClusterStatus::Live && info.status == ClusterStatus::Live;
+        if !matches!(info.status, ClusterStatus::Connecting | ClusterStatus::Scanning) {
+            info.znodes = tree.len();
+        }
+        let mut next = self.successor(at);
+        next.state.info = ClusterInfo { revision: next.id, ..info };
+        if self.tree.is_same(&tree) {
+            return next;
+        }
+        let differences =
+            if Catalog::is_first_scan(&self.tree, &tree) { Vec::new() } else { diff(&self.tree, &tree) };
+        let changed = next.state.catalog.update(&self.tree, &tree, &differences);
+        next.state.tree = tree;
+        next.update_history(self, &changed, &differences, is_complete);
+        let is_lock = |path| self.catalog.locks.contains_key(path) || next.catalog.locks.contains_key(path);
+        if changed.iter().any(is_lock) || !self.is_wait_analysis_final() {
+            next.wait_analysis.take();
+        }
+        next
     }
 
-    /// The next revision one second later without a change of the tree. `None` if it would be the same.
+    /// The next revision one second later without a change of the tree. `None` if no finding depends on the time: nobody waits, and there
+    /// is neither a queue nor a semaphore.
     pub fn tick(&self, at: Timestamp) -> Option<Self> {
-        self.state.tick(at).map(|state| self.followed_by(state, self.has_confirmed_deadlocks()))
+        // The leases of a semaphore may be persistent, which matters once they are old.
+        let depends_on_time = self.queues().next().is_some()
+            || self
+                .catalog
+                .locks
+                .values()
+                .any(|lock| lock.counts.blocked > 0 || lock.rule == HolderRule::KazooSemaphore);
+        if self.info.status != ClusterStatus::Live || !depends_on_time {
+            return None;
+        }
+        let mut next = self.successor(at);
+        next.state.history.tick(&self.catalog, &self.tree, at);
+        if !self.is_wait_analysis_final() {
+            next.wait_analysis.take();
+        }
+        Some(next)
     }
 
     /// The next revision, with a new report about sessions. Its watches may show that a directory is a lock.
     pub fn with_session_report(&self, report: Arc<SessionReport>, at: Timestamp) -> Self {
-        let (state, has_new_locks) = self.state.with_session_report(report, at);
-        self.followed_by(state, !has_new_locks)
+        let mut next = self.successor(at);
+        let new_locks = confirmed_candidates(&self.tree, &self.catalog, &report);
+        if !new_locks.is_empty() {
+            next.state.catalog.mark_watching_predecessors(&self.tree, &new_locks);
+            next.update_history(self, &new_locks, &[], false);
+            next.wait_analysis.take();
+        }
+        let analysis = self.watch_analysis.with_report(&self.tree, &self.catalog, &report, self.info.session);
+        next.state.watch_analysis = Arc::new(analysis);
+        next.state.session_report = report;
+        next
     }
 
     /// The next revision, with other declared recipes. Examines only the directories that they match.
     pub fn with_declarations(&self, declarations: Arc<Declarations>, at: Timestamp) -> Self {
-        self.followed_by(self.state.with_declarations(declarations, at), false)
+        let mut next = self.successor(at);
+        let changed = next.state.catalog.set_declarations(&self.tree, declarations);
+        next.update_history(self, &changed, &[], false);
+        next.wait_analysis.take();
+        next
     }
 
-    fn followed_by(&self, state: ClusterState, same_waits: bool) -> Self {
+    /// A copy with the next id. It shares the wait analysis, which the caller must discard if it is outdated.
+    fn successor(&self, at: Timestamp) -> Self {
+        let mut state = ClusterState { id: RevisionId(self.id.0 + 1), at, ..self.state.clone() };
+        state.info.revision = state.id;
         let known = self.wait_analysis.get().map(|analysis| Arc::new(analysis.known_deadlocks()));
-        Self {
-            known_deadlocks: known.unwrap_or_else(|| Arc::clone(&self.known_deadlocks)),
-            wait_analysis: if same_waits { self.wait_analysis.clone() } else { OnceLock::new() },
-            state,
-            ..Self::default()
-        }
+        let known_deadlocks = known.unwrap_or_else(|| Arc::clone(&self.known_deadlocks));
+        Self { state, known_deadlocks, wait_analysis: self.wait_analysis.clone(), ..Self::default() }
+    }
+
+    fn update_history(
+        &mut self,
+        old: &ClusterState,
+        changed: &BTreeSet<ZnodePath>,
+        differences: &[Difference],
+        is_complete: bool,
+    ) {
+        let ClusterState { tree, catalog, history, at, .. } = &mut self.state;
+        let (old_tree, old_catalog, at) = (&old.tree, &old.catalog, *at);
+        history.update(&Change {
+            old_tree,
+            old_catalog,
+            tree,
+            catalog,
+            changed,
+            differences,
+            at,
+            is_complete,
+        });
     }
 
     /// Whether the wait analysis was computed and does not change by time alone.
-    fn has_confirmed_deadlocks(&self) -> bool {
+    fn is_wait_analysis_final(&self) -> bool {
         let analysis = self.wait_analysis.get();
         analysis.is_some_and(|analysis| analysis.deadlocks().all(|deadlock| deadlock.confirmed))
     }
@@ -107,7 +177,7 @@ impl fmt::Debug for Revision {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::{ClusterStatus, Stat, ZnodePath};
+    use zooscope_protocol::Stat;
 
     use super::*;
     use crate::tree::Record;

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use zooscope_protocol::{
-    ClusterInfo, ClusterStatus, Member, Queue, RevisionId, SessionId, Severity, Timestamp, ZnodePath, Zxid,
+    ClusterInfo, Member, Queue, RevisionId, SessionId, Severity, Timestamp, ZnodePath, Zxid,
 };
 
-use crate::catalog::{Catalog, CatalogUpdate};
-use crate::history::{Change, History, ReturningItem, StalledLease};
+use crate::catalog::Catalog;
+use crate::history::{History, ReturningItem, StalledLease};
 use crate::holders::HolderRule;
-use crate::lock_candidates::{confirmed_candidates, lock_candidates};
+use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
 use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
 use crate::session_report::SessionReport;
-use crate::tree::{Difference, Tree, diff};
+use crate::tree::Tree;
 use crate::watch_analysis::{WatchAnalysis, WatchedLock};
 
 #[derive(Debug, Clone, Default)]
@@ -24,7 +24,7 @@ pub struct ClusterState {
     pub info: ClusterInfo,
     pub tree: Tree,
     pub catalog: Catalog,
-    pub history: History,
+    pub(crate) history: History,
     pub session_report: Arc<SessionReport>,
     pub(crate) watch_analysis: Arc<WatchAnalysis>,
     pub thresholds: Arc<Thresholds>,
@@ -89,80 +89,6 @@ impl SeverityLevels {
 }
 
 impl ClusterState {
-    /// The next state, with this tree, and whether a lock may have changed. Processes only the differences between the trees.
-    pub(crate) fn next(&self, tree: Tree, mut info: ClusterInfo, at: Timestamp) -> (Self, bool) {
-        let is_complete = self.info.status == ClusterStatus::Live && info.status == ClusterStatus::Live;
-        if !matches!(info.status, ClusterStatus::Connecting | ClusterStatus::Scanning) {
-            info.znodes = tree.len();
-        }
-        let (mut next, locks_changed) = if self.tree.is_same(&tree) {
-            (self.successor(at), false)
-        } else {
-            let is_first_scan = Catalog::is_first_scan(&self.tree, &tree);
-            let differences = if is_first_scan { Vec::new() } else { diff(&self.tree, &tree) };
-            let update = self.catalog.updated(&self.tree, &tree, &differences);
-            let is_lock =
-                |path| self.catalog.locks.contains_key(path) || update.catalog.locks.contains_key(path);
-            let locks_changed = update.changed.iter().any(is_lock);
-            (self.with_catalog(tree, update, &differences, at, is_complete), locks_changed)
-        };
-        next.info = ClusterInfo { revision: next.id, ..info };
-        (next, locks_changed)
-    }
-
-    /// The state one second later without a change of the tree. `None` if no finding depends on the time: nobody waits, and there is
-    /// neither a queue nor a semaphore.
-    pub(crate) fn tick(&self, at: Timestamp) -> Option<Self> {
-        let has_queues = !self.catalog.queues.is_empty() || !self.history.idle_queues.is_empty();
-        // The leases of a semaphore may be persistent, which matters once they are old.
-        let ages =
-            |lock: &Arc<DetectedLock>| lock.counts.blocked > 0 || lock.rule == HolderRule::KazooSemaphore;
-        let is_live = self.info.status == ClusterStatus::Live;
-        (is_live && (has_queues || self.catalog.locks.values().any(ages))).then(|| Self {
-            history: self.history.after_tick(&self.catalog, &self.tree, at),
-            ..self.successor(at)
-        })
-    }
-
-    /// The next state, with a new report about sessions, and whether its watches showed a new lock.
-    pub(crate) fn with_session_report(&self, report: Arc<SessionReport>, at: Timestamp) -> (Self, bool) {
-        let own_session = self.info.session;
-        let analysis = self.watch_analysis.with_report(&self.tree, &self.catalog, &report, own_session);
-        let confirmed = confirmed_candidates(&self.tree, &self.catalog, &report);
-        let next = if confirmed.is_empty() {
-            self.successor(at)
-        } else {
-            let update = self.catalog.with_watching_predecessors(&self.tree, &confirmed);
-            self.with_catalog(self.tree.clone(), update, &[], at, false)
-        };
-        let watch_analysis = Arc::new(analysis);
-        (Self { session_report: report, watch_analysis, ..next }, !confirmed.is_empty())
-    }
-
-    /// The next state, with other declared recipes. Examines only the directories that they match.
-    pub(crate) fn with_declarations(&self, declarations: Arc<Declarations>, at: Timestamp) -> Self {
-        let update = self.catalog.redeclared(&self.tree, declarations);
-        self.with_catalog(self.tree.clone(), update, &[], at, false)
-    }
-
-    fn with_catalog(
-        &self,
-        tree: Tree,
-        update: CatalogUpdate,
-        differences: &[Difference],
-        at: Timestamp,
-        is_complete: bool,
-    ) -> Self {
-        let (before, after) = ((&self.tree, &self.catalog), (&tree, &update));
-        let history = self.history.after_change(&Change { before, after, differences, at, is_complete });
-        Self { tree, catalog: update.catalog, history, ..self.successor(at) }
-    }
-
-    fn successor(&self, at: Timestamp) -> Self {
-        let id = RevisionId(self.id.0 + 1);
-        Self { id, at, info: ClusterInfo { revision: id, ..self.info.clone() }, ..self.clone() }
-    }
-
     pub fn declarations(&self) -> &Arc<Declarations> {
         &self.catalog.declarations
     }

@@ -11,6 +11,7 @@ mod diff;
 mod restricted;
 
 pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
+pub(crate) use diff::names_by_parent;
 pub use diff::{Difference, DifferenceKind, diff};
 pub use restricted::TreeRules;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use zooscope_protocol::{Finding, ZnodePath};
 
-use super::count;
+use super::{count, store};
 use crate::directory_findings::of_directory;
 use crate::tree::{Difference, Tree, Znode};
 
@@ -15,7 +15,7 @@ use crate::tree::{Difference, Tree, Znode};
 pub(crate) struct Directories {
     findings: OrdMap<ZnodePath, Arc<Vec<Finding>>>,
     /// By parent, see [`is_left_over`].
-    left_over: OrdMap<ZnodePath, u32>,
+    pub(crate) left_over: OrdMap<ZnodePath, u32>,
 }
 
 impl Directories {
@@ -44,26 +44,14 @@ impl Directories {
         self.findings.iter().flat_map(|(path, found)| found.iter().map(move |finding| (path, finding)))
     }
 
-    /// The directories that contain at least this many left-over directories, each with the number.
-    pub(crate) fn left_over(&self, min_count: u32) -> impl Iterator<Item = (&ZnodePath, u32)> {
-        self.left_over
-            .iter()
-            .filter(move |(_, count)| **count >= min_count)
-            .map(|(path, count)| (path, *count))
-    }
-
     fn update_findings(&mut self, path: &ZnodePath, znode: Option<&Znode>) {
-        let found = znode.map(|znode| of_directory(path, znode)).unwrap_or_default();
-        if found.is_empty() {
-            self.findings.remove(path);
-        } else if self.findings.get(path).is_none_or(|known| **known != found) {
-            self.findings.insert(path.clone(), Arc::new(found));
-        }
+        let found = znode.map(|znode| of_directory(path, znode));
+        store(&mut self.findings, path, found.filter(|found| !found.is_empty()));
     }
 
     fn update_left_over(&mut self, path: &ZnodePath, add: bool) {
         if let Some(parent) = path.parent() {
-            count(&mut self.left_over, parent, add);
+            count(&mut self.left_over, &parent, add);
         }
     }
 }

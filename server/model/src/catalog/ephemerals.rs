@@ -18,14 +18,14 @@ impl EphemeralIndex {
     pub(super) fn add(&mut self, path: &ZnodePath, znode: &Znode) {
         let Some(session) = znode.stat().owner() else { return };
         if self.znodes.insert((session, znode.stat().ctime, path.clone())).is_none() {
-            count(&mut self.counts, session, true);
+            count(&mut self.counts, &session, true);
         }
     }
 
     fn remove(&mut self, path: &ZnodePath, znode: &Znode) {
         let Some(session) = znode.stat().owner() else { return };
         if self.znodes.remove(&(session, znode.stat().ctime, path.clone())).is_some() {
-            count(&mut self.counts, session, false);
+            count(&mut self.counts, &session, false);
         }
     }
 

@@ -53,9 +53,6 @@ pub(crate) struct ReturningItem {
     last: Timestamp,
 }
 
-/// By directory.
-pub(super) type ChangedNames<'a> = BTreeMap<ZnodePath, Vec<&'a str>>;
-
 /// An item is reported if it comes back as often as the threshold within this time.
 const WINDOW_MS: u64 = 600_000;
 /// A producer that repeats the same data waits longer than this after the item was taken.
@@ -71,8 +68,9 @@ impl ReturningItems {
     pub(super) fn update(
         &mut self,
         queue: &DetectedQueue,
-        changes: &ChangedNames<'_>,
-        (before, after): (&Tree, &Tree),
+        changes: &BTreeMap<ZnodePath, Vec<&str>>,
+        before: &Tree,
+        after: &Tree,
         at: Timestamp,
     ) {
         let names = |directory: &ZnodePath| changes.get(directory).into_iter().flatten().copied();

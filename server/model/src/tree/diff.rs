@@ -1,5 +1,7 @@
 //! The differences between two trees. Subtrees that both share are skipped.
 
+use std::collections::BTreeMap;
+
 use imbl::ordmap::DiffItem;
 use zooscope_protocol::ZnodePath;
 
@@ -27,6 +29,16 @@ pub fn diff(before: &Tree, after: &Tree) -> Vec<Difference> {
         compare(&ZnodePath::root(), before.root(), after.root(), &mut found);
     }
     found
+}
+
+pub(crate) fn names_by_parent(differences: &[Difference]) -> BTreeMap<ZnodePath, Vec<&str>> {
+    let mut names: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for Difference { path, .. } in differences {
+        if let Some(parent) = path.parent() {
+            names.entry(parent).or_default().push(path.name());
+        }
+    }
+    names
 }
 
 fn compare(path: &ZnodePath, before: &Znode, after: &Znode, found: &mut Vec<Difference>) {
