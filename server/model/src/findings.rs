@@ -150,8 +150,7 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
     let parents = state.catalog.directories.left_over.iter();
     for (path, count) in parents.filter(|(_, count)| **count >= MIN_DIRECTORIES) {
         let Some(directory) = state.tree.get(path) else { continue };
-        let is_old =
-            |created: Timestamp| created.millis_until(state.at) / 1_000 >= state.thresholds.left_over;
+        let is_old = |created: Timestamp| state.seconds_since(created) >= state.thresholds.left_over;
         let mut children = directory.children().take(MAX_SCANNED);
         let old = children.find(|(_, child)| is_left_over(child) && is_old(child.stat().ctime));
         let Some((name, first)) = old.filter(|_| has_lock(state, path)) else { continue };

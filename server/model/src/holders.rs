@@ -123,7 +123,7 @@ impl HolderRule {
         match self {
             Self::First { .. } | Self::FirstOfSeveral | Self::Znode { .. } | Self::Child { .. } => Some(1),
             Self::FirstFew { capacity, .. } => Some(*capacity),
-            Self::KazooSemaphore => semaphore::kazoo_limit(directory.znode),
+            Self::KazooSemaphore => kazoo_limit(directory.znode),
             // It is not stored. It is only known while a lease is pending: then all others are taken.
             Self::CuratorSemaphore => {
                 let first = self.waiters(directory, 1).pop()?;
@@ -154,6 +154,10 @@ impl HolderRule {
             Self::KazooSemaphore => Some(MemberKind::KazooLease),
             Self::FirstOfSeveral | Self::CuratorSemaphore | Self::Znode { .. } | Self::Child { .. } => None,
         }
+    }
+
+    pub(crate) fn companion_name(&self) -> Option<&'static str> {
+        self.member_kind()?.companion_name()
     }
 
     /// When a lease ended by the clock of its holder, although its znode still exists.

@@ -14,16 +14,13 @@ const UNKNOWN_KINDS: [MemberKind; 2] = [MemberKind::Sequential, MemberKind::Bare
 
 /// The directories that may be locks of an unknown program: all their children are ephemeral, numbered, and of several sessions.
 pub(crate) fn lock_candidates(tree: &Tree, catalog: &Catalog) -> Vec<ZnodePath> {
-    let is_unknown =
-        |path: &ZnodePath| !catalog.locks.contains_key(path) && !catalog.queues.contains_key(path);
-    let indexes = catalog.member_indexes.iter();
-    let has_kind =
-        indexes.filter(|(_, index)| UNKNOWN_KINDS.iter().any(|kind| index.members(*kind).is_some()));
-    let unknown = has_kind.map(|(path, _)| path).filter(|path| is_unknown(path));
-    let is_candidate = |path: &&ZnodePath| {
-        catalog.directory(tree, path).is_some_and(|directory| contenders(&directory).is_some())
-    };
-    unknown.filter(is_candidate).cloned().collect()
+    let candidates = catalog.member_indexes.iter().filter(|(path, index)| {
+        UNKNOWN_KINDS.iter().any(|kind| index.members(*kind).is_some())
+            && !catalog.locks.contains_key(*path)
+            && !catalog.queues.contains_key(*path)
+            && catalog.directory(tree, path).is_some_and(|directory| contenders(&directory).is_some())
+    });
+    candidates.map(|(path, _)| path.clone()).collect()
 }
 
 /// The candidates whose members all watch their predecessors.
@@ -58,13 +55,10 @@ fn watch_predecessors(directory: &Directory<'_>, members: &Members, watches: &Lo
     };
     let first = members.ordered.iter().take(MAX_SCANNED);
     let owners: Option<Vec<(ZnodePath, SessionId)>> = first.map(|position| owner(&position.name)).collect();
-    let watches = |session: SessionId, path: &ZnodePath| {
-        watches.by_path.get(path).is_some_and(|sessions| sessions.contains(&session))
-    };
     owners.is_some_and(|owners| {
         owners.windows(2).all(|pair| {
             let [(before, first), (after, second)] = pair else { return false };
-            watches(*second, before) && (first == second || !watches(*first, after))
+            watches.contains(*second, before) && (first == second || !watches.contains(*first, after))
         })
     })
 }

@@ -19,7 +19,8 @@ pub(crate) mod sequence;
 pub(crate) use declared::invalid_regex;
 pub use declared::{DeclarationError, Declarations, DeclaredRecipe};
 pub(crate) use directory::{
-    Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberDirectory, MemberIndexes, single_holder,
+    Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberDirectory, MemberIndexes, inner_lock_path,
+    single_holder,
 };
 pub(crate) use identity::{displayable, is_symfony_token};
 pub(crate) use kind::{ClassifiedChild, ItemNameShape, MemberKind, Position};
@@ -87,13 +88,10 @@ impl MemberIndex {
     }
 
     fn members_mut(&mut self, kind: MemberKind) -> &mut Members {
-        let index = match self.members.binary_search_by_key(&kind, |(other, _)| *other) {
-            Ok(index) => index,
-            Err(index) => {
-                self.members.insert(index, (kind, Members::default()));
-                index
-            }
-        };
+        let index = self.members.binary_search_by_key(&kind, |(other, _)| *other).unwrap_or_else(|index| {
+            self.members.insert(index, (kind, Members::default()));
+            index
+        });
         &mut self.members[index].1
     }
 }

@@ -9,7 +9,9 @@ use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, ZnodePath};
 
 use crate::holders::HolderRule;
-use crate::members::{Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, is_symfony_token};
+use crate::members::{
+    Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, inner_lock_path, is_symfony_token,
+};
 use crate::tree::Znode;
 
 mod aiozk;
@@ -179,7 +181,7 @@ const DOUBLE_BARRIER: Recipe = Recipe {
 /// The defaults of elections in which the leader creates a single ephemeral znode.
 const LEADER_ZNODE: Recipe = Recipe {
     structure: Structure::Lock(LockKind::Election, HolderRule::Znode { mode: LockMode::Candidate }),
-    matches: |directory| directory.is_ephemeral(),
+    matches: |directory| directory.znode.is_ephemeral(),
     ..Recipe::DEFAULT
 };
 
@@ -310,7 +312,7 @@ pub(crate) fn detect(directory: &Directory<'_>) -> Option<Detection> {
 /// Whether a directory is an inner part of a lock or a queue, which is recognised at the outer directory.
 fn is_part(directory: &Directory<'_>) -> bool {
     let outer = outer_directory(directory.path);
-    let outer = outer.as_ref().and_then(|path| Directory::at(directory.tree, directory.member_indexes, path));
+    let outer = outer.as_ref().and_then(|path| directory.other(path));
     outer.is_some_and(|outer| match directory.path.name() {
         "locks" | "leases" => curator::is_semaphore(&outer),
         "entries" | "taken" => kazoo::is_locking_queue(&outer),
@@ -350,7 +352,7 @@ pub(crate) fn may_be_single_lock(path: &ZnodePath, znode: &Znode) -> bool {
 
 /// Whether the data of a znode shows that it is a lock.
 fn is_single_lock(znode: &Znode) -> bool {
-    znode.stat().owner().is_some() && (is_symfony_token(znode.data()) || clients::is_k3zkutil_lock(znode))
+    znode.is_ephemeral() && (is_symfony_token(znode.data()) || clients::is_k3zkutil_lock(znode))
 }
 
 /// Adds the directories whose recognition depends on this one, including itself.
@@ -362,10 +364,9 @@ pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<
     let other_part = PARTS.iter().find(|(part, _)| *part == name).map(|(_, other)| *other);
     let beside = RECIPES.iter().filter(|recipe| recipe.siblings.names().contains(&name));
     let suffixes = LOCK_PATH_SUFFIXES.iter().chain([&INNER_LOCK_SUFFIX]);
-    let inner_lock = format!("{name}{INNER_LOCK_SUFFIX}");
     let siblings = beside.flat_map(|recipe| recipe.directory).copied().chain(other_part);
-    let siblings =
-        siblings.chain(suffixes.filter_map(|suffix| name.strip_suffix(suffix))).chain([&*inner_lock]);
+    let siblings = siblings.chain(suffixes.filter_map(|suffix| name.strip_suffix(suffix)));
     found.extend(siblings.filter_map(|name| parent.child(name).ok()));
+    found.extend(inner_lock_path(directory));
     found.extend(other_part.map(|_| parent));
 }

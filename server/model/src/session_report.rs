@@ -32,3 +32,9 @@ impl SessionReport {
         self.clients.get(&session)?.client.as_deref()
     }
 }
+
+impl LockWatches {
+    pub(crate) fn contains(&self, session: SessionId, path: &ZnodePath) -> bool {
+        self.by_path.get(path).is_some_and(|sessions| sessions.contains(&session))
+    }
+}

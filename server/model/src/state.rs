@@ -12,6 +12,7 @@ use crate::history::{History, ReturningItem, StalledLease};
 use crate::holders::HolderRule;
 use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
+use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
 use crate::session_report::SessionReport;
 use crate::tree::Tree;
@@ -78,13 +79,10 @@ impl Default for Thresholds {
 }
 
 impl SeverityLevels {
-    pub(crate) fn severity(self, millis: u64) -> Option<Severity> {
-        match millis / 1_000 {
-            seconds if seconds >= self.critical => Some(Severity::Critical),
-            seconds if seconds >= self.warn => Some(Severity::Warn),
-            seconds if seconds >= self.watch => Some(Severity::Info),
-            _ => None,
-        }
+    pub(crate) fn severity(self, seconds: u64) -> Option<Severity> {
+        let levels =
+            [(self.critical, Severity::Critical), (self.warn, Severity::Warn), (self.watch, Severity::Info)];
+        levels.into_iter().find(|(threshold, _)| seconds >= *threshold).map(|(_, severity)| severity)
     }
 }
 
@@ -127,9 +125,8 @@ impl ClusterState {
     /// The lock in whose directory a znode is, or in the directory of one of its parts.
     pub(crate) fn lock_around(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock)> {
         let parent = path.parent()?;
-        let lock = |path: ZnodePath| Some((self.catalog.locks.get(&path)?.as_ref(), path));
-        let found = lock(parent.clone()).or_else(|| lock(outer_directory(&parent)?));
-        found.map(|(lock, path)| (path, lock))
+        let lock = |path: ZnodePath| self.catalog.locks.get(&path).map(|lock| (path, lock.as_ref()));
+        lock(parent.clone()).or_else(|| lock(outer_directory(&parent)?))
     }
 
     /// The lock of which a znode may be a contender, by its path.
@@ -137,6 +134,22 @@ impl ClusterState {
         // A znode that is a lock by itself is its own holder.
         let own = self.catalog.locks.get(path).filter(|lock| matches!(lock.rule, HolderRule::Znode { .. }));
         own.map(|lock| (path.clone(), lock.as_ref())).or_else(|| self.lock_around(path))
+    }
+
+    /// The lock for which a znode contends, and the znode as its member.
+    pub(crate) fn contender(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock, Member)> {
+        let (lock_path, lock) = self.lock_of(path)?;
+        let member = lock.rule.member(&self.directory(&lock_path)?, path)?;
+        Some((lock_path, lock, member))
+    }
+
+    /// `None` if the queue is empty.
+    pub(crate) fn items<'a>(&'a self, queue: &'a DetectedQueue) -> Option<QueueItems<'a>> {
+        QueueItems::of(&self.tree, &self.catalog.member_indexes, queue)
+    }
+
+    pub(crate) fn seconds_since(&self, time: Timestamp) -> u64 {
+        time.millis_until(self.at) / 1_000
     }
 
     /// Whether a session owns an ephemeral znode.
@@ -154,7 +167,7 @@ impl ClusterState {
 
     /// The Curator semaphores that grant no lease any more, each with a lease that is certainly pending.
     pub(crate) fn wedged_semaphores(&self) -> impl Iterator<Item = (&ZnodePath, &StalledLease)> {
-        let is_old = |since: Timestamp| since.millis_until(self.at) / 1_000 >= self.thresholds.wedged;
+        let is_old = |since: Timestamp| self.seconds_since(since) >= self.thresholds.wedged;
         self.history.stalled_leases.iter().filter(move |(_, stalled)| is_old(stalled.since))
     }
 

@@ -113,6 +113,19 @@ impl Znode {
         self.record.readable
     }
 
+    pub(crate) fn is_ephemeral(&self) -> bool {
+        self.stat().owner().is_some()
+    }
+
+    /// Whether [`Self::data`] is not truncated.
+    pub(crate) fn has_whole_data(&self) -> bool {
+        usize::try_from(self.stat().data_length) == Ok(self.data().len())
+    }
+
+    pub(crate) fn data_contains(&self, text: &str) -> bool {
+        self.data().windows(text.len()).any(|part| part == text.as_bytes())
+    }
+
     pub fn record(&self) -> &Record {
         &self.record
     }
@@ -236,6 +249,22 @@ impl Tree {
             znode.record = record;
         }
         PutResult::Changed
+    }
+
+    /// Like [`Self::put`], but first creates missing ancestors without data.
+    pub fn put_with_ancestors(&mut self, path: &ZnodePath, record: Record) {
+        for ancestor in self.missing_ancestors(path) {
+            self.put(&ancestor, Record::default());
+        }
+        self.put(path, record);
+    }
+
+    /// Sorted from the root down.
+    pub(crate) fn missing_ancestors(&self, path: &ZnodePath) -> Vec<ZnodePath> {
+        let ancestors = std::iter::successors(path.parent(), ZnodePath::parent);
+        let mut missing: Vec<_> = ancestors.take_while(|path| self.get(path).is_none()).collect();
+        missing.reverse();
+        missing
     }
 
     /// Removes a znode and everything below it, and returns whether it existed. The root cannot be removed.

@@ -121,7 +121,7 @@ fn persistent_contender(directory: &Directory<'_>, rule: &HolderRule, members: &
         return None;
     }
     let is_persistent = |position: &&Position| {
-        directory.znode.child(&position.name).is_some_and(|znode| znode.stat().owner().is_none())
+        directory.znode.child(&position.name).is_some_and(|znode| !znode.is_ephemeral())
     };
     let first = members.ordered.iter().take(MAX_SCANNED).find(is_persistent)?;
     let sentence = format!(

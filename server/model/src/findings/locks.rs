@@ -21,7 +21,7 @@ pub(crate) fn contended_locks(state: &ClusterState) -> impl Iterator<Item = (&Zn
 pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, lock) in contended_locks(state) {
         let Some(tenure) = state.history.tenures.get(path) else { continue };
-        let severity = state.thresholds.held.severity(tenure.since.millis_until(state.at));
+        let severity = state.thresholds.held.severity(state.seconds_since(tenure.since));
         let Some(severity) = severity else { continue };
         let holder = state.directory(path).and_then(|directory| lock.rule.holders(&directory, 1).pop());
         let Some(holder) = holder else { continue };
@@ -41,7 +41,7 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
 pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, lock) in contended_locks(state) {
         let Some(since) = lock.counts.waiting_since else { continue };
-        let severity = state.thresholds.waiting.severity(since.millis_until(state.at));
+        let severity = state.thresholds.waiting.severity(state.seconds_since(since));
         let Some(severity) = severity else { continue };
         let waiter = state.directory(path).and_then(|directory| lock.rule.waiters(&directory, 1).pop());
         let Some(waiter) = waiter else { continue };
@@ -90,7 +90,7 @@ pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>)
         }
         let severity = if lock.counts.blocked > 0 { Severity::Warn } else { Severity::Info };
         let is_old = |lease: &Member| {
-            let age = lease.created.millis_until(state.at) / 1_000;
+            let age = state.seconds_since(lease.created);
             lease.session.is_none() && age >= state.thresholds.abandoned
         };
         let old = lock.rule.holders(&directory, MAX_SCANNED).into_iter().filter(is_old);

@@ -5,7 +5,6 @@ use zooscope_protocol::{Finding, FindingSubject, Item, QueueKind, Severity, Stat
 use crate::directory_findings::{MAX_REPLY_BYTES, list_bytes};
 use crate::history::{QueueFlow, ReturningItem};
 use crate::members::MemberKind;
-use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedQueue, TakenItems};
 use crate::state::ClusterState;
 
@@ -53,13 +52,13 @@ fn queues_with_work(state: &ClusterState) -> impl Iterator<Item = (&ZnodePath, &
 
 /// The first item, if it could have been taken since the threshold.
 fn first_due(state: &ClusterState, queue: &DetectedQueue) -> Option<Item> {
-    let first = QueueItems::of(&state.tree, &state.catalog.member_indexes, queue)?.first()?;
+    let first = state.items(queue)?.first()?;
     let is_due = first.not_before.is_none_or(|time| is_past_threshold(state, time));
     is_due.then_some(first)
 }
 
 fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
-    since.millis_until(state.at) / 1_000 >= state.thresholds.queue
+    state.seconds_since(since) >= state.thresholds.queue
 }
 
 /// The severity and the advice. A queue that belongs to a system should be left alone.
@@ -102,11 +101,11 @@ pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// Items that are taken for too long, or by a session without a connection.
 pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
-    let is_long = |since: Timestamp| since.millis_until(state.at) / 1_000 >= state.thresholds.taken;
+    let is_long = |since: Timestamp| state.seconds_since(since) >= state.thresholds.taken;
     for (path, queue) in
         state.catalog.queues.iter().filter(|(_, queue)| queue.taken_items.in_flight > Some(0))
     {
-        let Some(items) = QueueItems::of(&state.tree, &state.catalog.member_indexes, queue) else { continue };
+        let Some(items) = state.items(queue) else { continue };
         // All items are examined only if one of them is taken for too long.
         let has_long = queue.taken_items.since.is_some_and(is_long);
         let mut taken: Vec<_> =

@@ -78,8 +78,8 @@ impl ReturningItems {
         let child = |directory: Option<&'_ Znode>, name: &str| {
             directory?.child(name).map(|znode| {
                 // The mirror truncates long data, so different items may look the same.
-                let is_whole = usize::try_from(znode.stat().data_length) == Ok(znode.data().len());
-                (id(name, znode), if is_whole { znode.record().data.clone() } else { Arc::default() })
+                let data = if znode.has_whole_data() { znode.record().data.clone() } else { Arc::default() };
+                (id(name, znode), data)
             })
         };
         let mut created = Vec::new();

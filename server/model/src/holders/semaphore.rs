@@ -1,9 +1,9 @@
 //! Semaphores: the holders have leases, and the waiters queue in a lock.
 
-use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
+use zooscope_protocol::{LockMode, Member, MemberState, Stat, ZnodePath};
 
 use super::{Contenders, LockCounts};
-use crate::members::{Directory, INNER_LOCK_SUFFIX, MemberDirectory, MemberKind, Position};
+use crate::members::{Directory, MemberDirectory, MemberKind, Position, inner_lock_path};
 use crate::saturating_u32;
 use crate::tree::Znode;
 
@@ -23,36 +23,32 @@ pub(crate) fn kazoo_limit(znode: &Znode) -> Option<u32> {
 
 impl<'a> Semaphore<'a> {
     pub(super) fn kazoo(directory: &Directory<'a>) -> Self {
-        let name = format!("{}{INNER_LOCK_SUFFIX}", directory.path.name());
-        let queue = directory.path.parent().and_then(|parent| parent.child(&name).ok());
-        let leases = Some(directory.path.clone());
-        Self::new(directory, (leases, MemberKind::KazooLease), (queue, MemberKind::KazooLock))
+        let queue = inner_lock_path(directory.path);
+        Self {
+            leases_path: Some(directory.path.clone()),
+            leases: MemberDirectory::of(directory, MemberKind::KazooLease),
+            queue: queue.and_then(|path| MemberDirectory::at(directory, path, MemberKind::KazooLock)),
+        }
     }
 
     pub(super) fn curator(directory: &Directory<'a>) -> Self {
-        let child = |name| directory.path.child(name).ok();
-        let leases = (child("leases"), MemberKind::CuratorLease);
-        Self::new(directory, leases, (child("locks"), MemberKind::CuratorLock))
+        let part = |name, kind| MemberDirectory::at(directory, directory.path.child(name).ok()?, kind);
+        Self {
+            leases_path: directory.path.child("leases").ok(),
+            leases: part("leases", MemberKind::CuratorLease),
+            queue: part("locks", MemberKind::CuratorLock),
+        }
     }
 
-    fn new(
-        directory: &Directory<'a>,
-        (leases_path, lease): (Option<ZnodePath>, MemberKind),
-        (queue_path, waiter): (Option<ZnodePath>, MemberKind),
-    ) -> Self {
-        let at = |path: &Option<ZnodePath>, kind| MemberDirectory::at(directory, path.clone()?, kind);
-        Self { leases: at(&leases_path, lease), queue: at(&queue_path, waiter), leases_path }
-    }
-
-    fn first_queued(&self) -> Option<&Position> {
-        self.queue.as_ref()?.members.first()
+    fn first_queued(&self) -> Option<&Stat> {
+        let queue = self.queue.as_ref()?;
+        queue.znode.child(&queue.members.first()?.name).map(Znode::stat)
     }
 
     /// The lease that the first waiter has created, but not yet acquired: the newest of its session, if it was created after the waiter
     /// queued.
     fn pending(&self) -> Option<&Position> {
-        let (leases, queue) = (self.leases.as_ref()?, self.queue.as_ref()?);
-        let first = queue.znode.child(&self.first_queued()?.name)?.stat();
+        let (leases, first) = (self.leases.as_ref()?, self.first_queued()?);
         let lease = leases.members.owned_by(first.owner()?).next_back()?;
         (leases.znode.child(&lease.name)?.stat().czxid > first.czxid).then_some(lease)
     }
@@ -79,12 +75,11 @@ impl Contenders for Semaphore<'_> {
     fn counts(&self) -> LockCounts {
         let leases = self.leases.as_ref().map_or(0, |leases| leases.members.len());
         let queued = self.queue.as_ref().map_or(0, |queue| queue.members.len());
-        // It has been waiting since it queued, not since it created its lease.
-        let first = || self.queue.as_ref()?.znode.child(&self.first_queued()?.name);
         LockCounts {
             held_by: saturating_u32(leases - usize::from(self.pending().is_some())),
             blocked: saturating_u32(queued),
-            waiting_since: first().map(|znode| znode.stat().ctime),
+            // It has been waiting since it queued, not since it created its lease.
+            waiting_since: self.first_queued().map(|first| first.ctime),
         }
     }
 

@@ -15,6 +15,10 @@ pub(crate) type MemberIndexes = OrdMap<ZnodePath, Arc<MemberIndex>>;
 /// The waiters of a kazoo semaphore queue in a sibling of its directory, whose name has this suffix.
 pub(crate) const INNER_LOCK_SUFFIX: &str = "-__lock__";
 
+pub(crate) fn inner_lock_path(semaphore: &ZnodePath) -> Option<ZnodePath> {
+    semaphore.parent()?.child(&format!("{}{INNER_LOCK_SUFFIX}", semaphore.name())).ok()
+}
+
 /// The usual suffixes of the lock path of a Curator queue, after the name of the queue.
 pub(crate) const LOCK_PATH_SUFFIXES: [&str; 8] =
     ["-locks", "-lock", "_locks", "_lock", ".locks", ".lock", "Locks", "Lock"];
@@ -43,6 +47,19 @@ impl<'a> Directory<'a> {
         self.member_index?.members(kind)
     }
 
+    pub(crate) fn member_count(&self, kind: MemberKind) -> usize {
+        self.members(kind).map_or(0, Members::len)
+    }
+
+    pub(crate) fn first_member(&self, kind: MemberKind) -> Option<&'a Znode> {
+        self.znode.child(&self.members(kind)?.first()?.name)
+    }
+
+    /// Another directory of the same tree.
+    pub(crate) fn other(&self, path: &'a ZnodePath) -> Option<Self> {
+        Self::at(self.tree, self.member_indexes, path)
+    }
+
     pub(crate) fn child(&self, name: &str) -> Option<(ZnodePath, &'a Znode)> {
         let znode = self.znode.child(name)?;
         self.path.child(name).ok().map(|path| (path, znode))
@@ -59,8 +76,7 @@ impl<'a> Directory<'a> {
     pub(crate) fn parts(&self, parts: [(&str, MemberKind); 2]) -> Option<[(usize, usize); 2]> {
         let [first, second] = parts.map(|(name, kind)| {
             let (path, part) = self.child(name)?;
-            let members = self.member_indexes.get(&path).and_then(|index| index.members(kind));
-            let members = members.map_or(0, Members::len);
+            let members = self.other(&path)?.member_count(kind);
             let others = part.child_count() - members;
             (members > 0 || others == 0).then_some((members, others))
         });
@@ -78,19 +94,15 @@ impl<'a> Directory<'a> {
         self.path.segments().rev().skip(1).any(|segment| segment == name)
     }
 
-    pub(crate) fn is_ephemeral(&self) -> bool {
-        self.znode.stat().owner().is_some()
-    }
-
     /// Whether all children are of a kind, except those that the recipe creates beside the members.
     pub(crate) fn all_are(&self, kind: MemberKind) -> bool {
-        let members = self.members(kind).map_or(0, Members::len);
+        let members = self.member_count(kind);
         members > 0 && members + self.companions(kind) == self.znode.child_count()
     }
 
     /// The number of children that the recipe creates beside the members.
     fn companions(&self, kind: MemberKind) -> usize {
-        let marks = kind.mark_kind().and_then(|marks| self.members(marks)).map_or(0, Members::len);
+        let marks = kind.mark_kind().map_or(0, |marks| self.member_count(marks));
         let companion = kind.companion_name().and_then(|name| self.znode.child(name));
         marks + usize::from(companion.is_some_and(|znode| kind.is_companion(znode)))
     }
@@ -101,7 +113,7 @@ impl<'a> Directory<'a> {
         if first.allows_subdirectories() {
             return None;
         }
-        let members: usize = kinds.iter().filter_map(|kind| self.members(*kind)).map(Members::len).sum();
+        let members: usize = kinds.iter().map(|kind| self.member_count(*kind)).sum();
         let foreign = self.znode.child_count().checked_sub(members + self.companions(first))?;
         (foreign > 0).then(|| (foreign, self.foreign_names(kinds).next()))
     }
@@ -136,10 +148,9 @@ impl<'a> Directory<'a> {
     pub(crate) fn lock_path(&self) -> Option<ZnodePath> {
         LOCK_PATH_SUFFIXES.iter().find_map(|suffix| {
             let (path, znode) = self.sibling(&format!("{}{suffix}", self.path.name()))?;
-            let locks =
-                self.member_indexes.get(&path).and_then(|all| all.members(MemberKind::CuratorItemLock));
-            let only_locks = locks.map_or(0, Members::len) == znode.child_count();
-            (only_locks && znode.stat().owner().is_none()).then_some(path)
+            let only_locks =
+                self.other(&path)?.member_count(MemberKind::CuratorItemLock) == znode.child_count();
+            (only_locks && !znode.is_ephemeral()).then_some(path)
         })
     }
 }

@@ -219,7 +219,7 @@ impl MemberKind {
     /// Whether the recipe created a znode with the [companion's name](Self::companion_name): a leader's acknowledgement is ephemeral, the
     /// znode that opens a barrier persistent.
     pub(crate) fn is_companion(self, znode: &Znode) -> bool {
-        znode.stat().owner().is_some() == (self == Self::RubyBallot)
+        znode.is_ephemeral() == (self == Self::RubyBallot)
     }
 
     /// The kind of the marks that a recipe creates beside its items while they are processed.

@@ -185,9 +185,7 @@ impl NamedZnode<'_> {
                 Lifetime::Any => true,
             } && match kind {
                 MemberKind::ClickhouseQuery => data.starts_with(b"version: "),
-                MemberKind::TaskflowJob => {
-                    data.starts_with(b"{") && data.windows(7).any(|part| part == b"\"uuid\":")
-                }
+                MemberKind::TaskflowJob => data.starts_with(b"{") && self.znode.data_contains("\"uuid\":"),
                 _ => true,
             };
             return is_valid.then(|| self.member(*kind, *mode, 0, number));

@@ -8,6 +8,7 @@ use zooscope_protocol::{
 };
 
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
+use super::protection::check_reserved;
 use super::{Draft, expected_znode, not_allowed, same_content};
 use crate::members::{DEAD_LETTER_PREFIX, is_uuid};
 use crate::state::ClusterState;
@@ -31,7 +32,8 @@ pub(super) fn dead_letter(
         return Err(Refusal::new(RefusalCode::Exists, detail));
     }
     let mut draft = item.draft(target)?;
-    let missing = missing_directories(state, &directory);
+    // The directory itself is always included, because another client may delete it in the meantime.
+    let missing = state.tree.missing_ancestors(&directory).into_iter().chain([directory]);
     draft.steps.extend(missing.map(|path| Step::CreateDirectory { path, acl_of: item.queue.items.clone() }));
     draft.steps.push(Step::Rename { from: target.path.clone(), path: letter.clone() });
     draft.steps.push(Step::CreateOrigin {
@@ -54,17 +56,6 @@ pub(super) fn dead_letter(
     Ok(draft)
 }
 
-/// The directory and its ancestors that do not exist, the highest first. The directory itself is always included, because another client
-/// may delete it in the meantime.
-fn missing_directories(
-    state: &ClusterState,
-    directory: &ZnodePath,
-) -> impl Iterator<Item = ZnodePath> + use<> {
-    let ancestors = std::iter::successors(directory.parent(), ZnodePath::parent);
-    let missing: Vec<_> = ancestors.take_while(|path| state.tree.get(path).is_none()).collect();
-    missing.into_iter().rev().chain([directory.clone()])
-}
-
 /// The directory beside a queue. Curator's `QueueSharder` takes every child of its directory for a shard, so the directory of a shard is
 /// beside that of all shards.
 fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
@@ -75,10 +66,7 @@ fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
 
 /// Refuses a directory in which dead letters would do harm.
 fn check_directory(state: &ClusterState, directory: &ZnodePath) -> Result<(), Refusal> {
-    let is_reserved = ["/zookeeper", "/zooscope"]
-        .into_iter()
-        .any(|path| ZnodePath::parse(path).is_ok_and(|path| directory.is_within(&path)));
-    if is_reserved || directory.parent().is_none() {
+    if check_reserved(directory).is_err() {
         return Err(not_allowed(format!(
             "`{directory}` cannot contain dead letters; name another directory in `[[dead_letter]]`"
         )));
@@ -157,7 +145,7 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
             check_allowed(queue_path, queue)
         }
         // The item came from this empty directory, so it is a queue, unless it is known as a lock.
-        None if znode.child_count() == 0 && znode.stat().owner().is_none() && !is_lock => Ok(()),
+        None if znode.child_count() == 0 && !znode.is_ephemeral() && !is_lock => Ok(()),
         _ => Err(not_allowed(format!("`{queue_path}` is no longer the queue from which the item came"))),
     }
 }

@@ -15,7 +15,7 @@ use zooscope_protocol::{
 use super::{Draft, expected_znode, identity_guards, not_allowed, target};
 use crate::directory_findings::blocking_child;
 use crate::holders::describe_member;
-use crate::members::{INNER_LOCK_SUFFIX, MemberKind};
+use crate::members::INNER_LOCK_SUFFIX;
 use crate::recipes::{DetectedLock, IdentityPin, outer_directory};
 use crate::state::ClusterState;
 use crate::tree::Znode;
@@ -31,15 +31,14 @@ pub(super) struct LockMember<'a> {
 
 impl<'a> LockMember<'a> {
     pub(super) fn at(state: &'a ClusterState, path: &ZnodePath) -> Option<Self> {
-        let (lock_path, lock) = state.lock_of(path)?;
-        let member = lock.rule.member(&state.directory(&lock_path)?, path)?;
+        let (lock_path, lock, member) = state.contender(path)?;
         Some(Self { lock_path, lock, member, znode: state.tree.get(path)? })
     }
 
     /// The holder with this znode. Errors: it holds nothing, or the console does not act on its lock.
     pub(super) fn holder(state: &'a ClusterState, path: &ZnodePath) -> Result<Self, Refusal> {
         let (lock_path, lock) = state.lock_of(path).ok_or_else(|| not_contender(state, path))?;
-        if lock.rule.member_kind().and_then(MemberKind::companion_name) == Some(path.name()) {
+        if lock.rule.companion_name() == Some(path.name()) {
             return Err(not_allowed(
                 "this znode shows the participants of a double barrier that it is open. Without it, they could wait for each other \
                  forever. End the process of a participant instead",

@@ -36,7 +36,7 @@ impl<'a> QueuedItem<'a> {
         let directory = target.path.parent().ok_or_else(not_item)?;
         let (queue_path, queue) = queue_with_items(state, &directory).ok_or_else(not_item)?;
         check_allowed(&queue_path, queue)?;
-        let items = QueueItems::of(&state.tree, &state.catalog.member_indexes, queue).ok_or_else(not_item)?;
+        let items = state.items(queue).ok_or_else(not_item)?;
         let item = items.item(target.path.name()).ok_or_else(not_item)?;
         Ok(Self { queue_path, queue, items, item, znode })
     }

@@ -7,8 +7,7 @@ use zooscope_protocol::{Confidence, LockKind, Plan, PlanMessage, Refusal, ZnodeP
 
 use super::holder::is_in_inner_lock;
 use super::not_allowed;
-use crate::members::{LOCK_PATH_SUFFIXES, MemberKind};
-use crate::queue_items::QueueItems;
+use crate::members::LOCK_PATH_SUFFIXES;
 use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
 use crate::state::ClusterState;
 
@@ -132,16 +131,15 @@ impl<'a> LockOrQueue<'a> {
         let is_in = |directory: &ZnodePath| znode.parent().as_ref() == Some(directory);
         match self {
             Self::Lock(lock) => {
-                let companion = lock.rule.member_kind().and_then(MemberKind::companion_name);
+                let companion = lock.rule.companion_name();
                 state.directory(path).is_some_and(|directory| lock.rule.member(&directory, znode).is_some())
                     || is_in_inner_lock(lock, path, znode)
                     || is_in(path) && companion == Some(znode.name())
             }
             Self::Queue(queue) => {
-                let items = || QueueItems::of(&state.tree, &state.catalog.member_indexes, queue);
-                let is_ephemeral =
-                    || state.tree.get(znode).is_some_and(|znode| znode.stat().owner().is_some());
-                is_in(&queue.items) && items().is_some_and(|items| items.item(znode.name()).is_some())
+                let is_ephemeral = || state.tree.get(znode).is_some_and(|znode| znode.is_ephemeral());
+                is_in(&queue.items)
+                    && state.items(queue).is_some_and(|items| items.item(znode.name()).is_some())
                     || queue.taken.as_ref().is_some_and(is_in) && is_ephemeral()
             }
         }

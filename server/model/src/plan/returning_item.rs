@@ -35,8 +35,7 @@ pub(super) fn follow(state: &ClusterState, action: &Action) -> Result<Option<Fol
         return Ok(None);
     };
     // The mirror truncates long data, so different items may look the same.
-    let is_whole = usize::try_from(znode.stat().data_length) == Ok(data.len());
-    if !is_whole || znode.data() != &**data || znode.stat().czxid != item.znode.0 {
+    if !znode.has_whole_data() || znode.data() != &**data || znode.stat().czxid != item.znode.0 {
         return Ok(None);
     }
     let action = if znode.stat().czxid == old.czxid {

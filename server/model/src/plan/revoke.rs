@@ -7,7 +7,6 @@ use zooscope_protocol::{Member, PlanMessage, Refusal, Step, Target};
 
 use super::holder::LockMember;
 use super::{Draft, current_znode, not_allowed};
-use crate::session_report::LockWatches;
 use crate::state::ClusterState;
 
 pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
@@ -46,16 +45,12 @@ fn check_listener(state: &ClusterState, holder: &LockMember<'_>) -> Result<Optio
     /// After this time a client has set its watch.
     const WATCH_DELAY_MS: u64 = 5_000;
     let Member { path, session, created, .. } = &holder.member;
-    let watches_itself = |watches: &LockWatches| {
-        let watchers = watches.by_path.get(path);
-        watchers.zip(*session).is_some_and(|(watchers, session)| watchers.contains(&session))
-    };
     let reason = match state.session_report.watches.get(&holder.lock_path) {
         None => {
             "The console cannot tell whether the program listens for the request, because the servers do not report their watches. If it \
              does not listen, nothing happens."
         }
-        Some(watches) if watches_itself(watches) => return Ok(None),
+        Some(watches) if session.is_some_and(|session| watches.contains(session, path)) => return Ok(None),
         Some(watches) if created.millis_until(watches.at) < WATCH_DELAY_MS => {
             "The console cannot tell yet whether the program listens for the request, because it has just acquired the lock. If it does \
              not listen, nothing happens."

@@ -1,7 +1,5 @@
 //! Creating a znode, and replacing its data.
 
-use std::iter::successors;
-
 use serde::de::IgnoredAny;
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::{Confirmation, Create, CreateMode, SetData};
@@ -10,7 +8,7 @@ use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step, ZnodePath};
 use super::protection::{check_change, check_new_child, check_reserved};
 use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect};
 use crate::state::ClusterState;
-use crate::tree::{Tree, Znode};
+use crate::tree::Tree;
 
 pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, Refusal> {
     let (SetData { target, .. }, data) = (action, action.data.0.as_slice());
@@ -19,10 +17,10 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     let znode = current_znode(state, target)?;
     let mut warnings: Vec<PlanMessage> = check_change(state, path)?.into_iter().collect();
     // The mirror truncates long data. For such data the executor does this check.
-    if znode.data() == data && is_whole(znode) {
+    if znode.data() == data && znode.has_whole_data() {
         return Err(Refusal::new(RefusalCode::SameData, format!("`{path}` already has this data")));
     }
-    if is_json(znode.data(), is_whole(znode)) && !is_json(data, true) {
+    if is_json(znode.data(), znode.has_whole_data()) && !is_json(data, true) {
         warnings.push(PlanMessage::new("invalid_json", "The old data is JSON. The new data is not."));
     }
     let replaced = format!("{} bytes of data are replaced by {}.", znode.stat().data_length, data.len());
@@ -58,10 +56,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     if !is_sequential && state.tree.get(path).is_some() {
         return Err(Refusal::new(RefusalCode::Exists, format!("`{path}` already exists")));
     }
-    let mut missing: Vec<ZnodePath> = successors(path.parent(), ZnodePath::parent)
-        .take_while(|path| state.tree.get(path).is_none())
-        .collect();
-    missing.reverse();
+    let missing = state.tree.missing_ancestors(path);
     let parent = missing.first().unwrap_or(path).parent().unwrap_or_else(ZnodePath::root);
     if let Some(session) = state.tree.get(&parent).and_then(|parent| parent.stat().owner()) {
         let detail =
@@ -126,10 +121,6 @@ fn check_size(data: &[u8]) -> Result<(), Refusal> {
     }
     let detail = format!("the data has {} bytes, but at most {} are allowed", data.len(), SetData::MAX_DATA);
     Err(Refusal::new(RefusalCode::DataTooLarge, detail))
-}
-
-fn is_whole(znode: &Znode) -> bool {
-    usize::try_from(znode.stat().data_length) == Ok(znode.data().len())
 }
 
 /// Whether data is a JSON object or array. The rest of truncated data is not checked.

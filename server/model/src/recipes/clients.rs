@@ -125,7 +125,7 @@ pub(super) const SYMFONY_LOCK: Recipe = Recipe {
     confidence: Confidence::Likely,
     layout: "One ephemeral znode with a token of 32 bytes in base64 as data: its creator holds.",
     matches: |directory| {
-        directory.is_ephemeral()
+        directory.znode.is_ephemeral()
             && directory.znode.child_count() == 0
             && is_symfony_token(directory.znode.data())
     },
@@ -143,7 +143,7 @@ pub(super) const K3ZKUTIL_LOCK: Recipe = Recipe {
 
 pub(super) fn is_k3zkutil_lock(znode: &Znode) -> bool {
     let data = znode.data();
-    if znode.stat().owner().is_none() || !data.starts_with(b"{\"") {
+    if !znode.is_ephemeral() || !data.starts_with(b"{\"") {
         return false;
     }
     let fields = serde_json::from_slice::<Map<String, Value>>(data);

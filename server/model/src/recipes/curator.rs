@@ -153,17 +153,11 @@ pub(super) const GROUP_MEMBER: Recipe = Recipe {
     confidence: Confidence::Likely,
     layout: "Only ephemeral children without a number, from at least two sessions.",
     matches: |directory| {
-        // Curator 5.4, `ServiceDiscovery`.
-        const SERVICE_TYPE: &[u8] = b"\"serviceType\"";
-        let members =
-            directory.members(MemberKind::Ephemeral).filter(|members| members.has_several_sessions());
-        let first = members.and_then(Members::first).and_then(|first| directory.znode.child(&first.name));
+        // Curator's `ServiceDiscovery` (5.4) writes a `serviceType`. Each child may also be a lock by itself.
+        let is_member = |znode: &Znode| !znode.data_contains("\"serviceType\"") && !is_single_lock(znode);
         directory.all_are(MemberKind::Ephemeral)
-            && first.is_some_and(|first| {
-                let is_service = first.data().windows(SERVICE_TYPE.len()).any(|part| part == SERVICE_TYPE);
-                // Each child may be a lock.
-                !is_service && !is_single_lock(first)
-            })
+            && directory.members(MemberKind::Ephemeral).is_some_and(Members::has_several_sessions)
+            && directory.first_member(MemberKind::Ephemeral).is_some_and(is_member)
     },
     ..Recipe::DEFAULT
 };

@@ -5,7 +5,7 @@ use zooscope_protocol::{LockKind, QueueKind};
 use super::Structure::{Lock, Queue};
 use super::{LEADER_ZNODE, QueueLayout, Recipe, Siblings};
 use crate::holders::HolderRule;
-use crate::members::{Directory, MemberKind, Members};
+use crate::members::{Directory, MemberKind};
 
 /// Solr's elections of the overseer and of each shard (`LeaderElector`): `/overseer_elect/election` and
 /// `/collections/<collection>/leader_elect/<shard>/election`. Each candidate watches its predecessor. A candidate that joins at the head gets
@@ -100,9 +100,7 @@ pub(super) const VITESS_LOCK: Recipe = Recipe {
     ),
     directory: &["locks"],
     matches: |directory| {
-        let first = directory.members(MemberKind::BareLock).and_then(Members::first);
-        let first = first.and_then(|first| directory.znode.child(&first.name));
-        first.is_some_and(|first| first.data().windows(10).any(|part| part == b"\"HostName\""))
+        directory.first_member(MemberKind::BareLock).is_some_and(|first| first.data_contains("\"HostName\""))
     },
     ..Recipe::DEFAULT
 };

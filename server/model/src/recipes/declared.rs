@@ -35,7 +35,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     let declared = directory.declared()?;
     let is_empty = || {
         let znode = directory.znode;
-        znode.child_count() == 0 && znode.stat().owner().is_none() && znode.readable()
+        znode.child_count() == 0 && !znode.is_ephemeral() && znode.readable()
     };
     if directory.members(declared.member_kind()).is_none() && !is_empty() {
         return None;

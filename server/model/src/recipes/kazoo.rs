@@ -8,7 +8,7 @@ use super::Structure::{Lock, Queue};
 use super::release::{IdentityPin, ReleaseRule};
 use super::{QueueLayout, Recipe, Siblings};
 use crate::holders::{HolderRule, kazoo_limit, lease_end};
-use crate::members::{Directory, INNER_LOCK_SUFFIX, MemberKind, Members};
+use crate::members::{Directory, MemberKind, inner_lock_path};
 
 const LOCK_RELEASE: ReleaseRule = ReleaseRule {
     reaction: "The old holder is not notified: kazoo still reports that it holds the lock (`is_acquired`).",
@@ -65,10 +65,7 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
     },
     matches: |directory| !has_persistent_leases(directory) && is_semaphore(directory),
     // Other children may be leases that another program created, or the directory also serves another purpose.
-    is_certain: |directory| {
-        let leases = directory.members(MemberKind::KazooLease).map_or(0, Members::len);
-        leases == directory.znode.child_count()
-    },
+    is_certain: |directory| directory.member_count(MemberKind::KazooLease) == directory.znode.child_count(),
     ..Recipe::DEFAULT
 };
 
@@ -85,8 +82,8 @@ pub(super) const SALT_SEMAPHORE: Recipe = Recipe {
 /// Whether a directory has the sibling in which the waiters of a semaphore queue. Its own content does not matter: the first member of that
 /// inner lock must never be mistaken for a holder.
 pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
-    let inner = format!("{}{INNER_LOCK_SUFFIX}", directory.path.name());
-    !directory.is_ephemeral() && directory.sibling(&inner).is_some()
+    !directory.znode.is_ephemeral()
+        && inner_lock_path(directory.path).is_some_and(|inner| directory.tree.get(&inner).is_some())
 }
 
 fn has_persistent_leases(directory: &Directory<'_>) -> bool {
@@ -122,7 +119,7 @@ pub(super) const MULTI_LEASE: Recipe = Recipe {
 
 fn is_lease(directory: &Directory<'_>) -> bool {
     let holder = directory.znode.child(LEASE_HOLDER);
-    holder.is_some_and(|holder| holder.stat().owner().is_none() && lease_end(holder.data()).is_some())
+    holder.is_some_and(|holder| !holder.is_ephemeral() && lease_end(holder.data()).is_some())
 }
 
 fn has_numeric_name(directory: &Directory<'_>) -> bool {

@@ -7,7 +7,7 @@ use zooscope_protocol::{Confidence, LockKind};
 use super::Structure::Lock;
 use super::{LEADER_ZNODE, Recipe, Siblings};
 use crate::holders::HolderRule;
-use crate::members::{MemberKind, Members};
+use crate::members::MemberKind;
 
 /// Kafka with ZooKeeper (`KafkaController`). The broker that creates `/controller` is the controller; the others watch it.
 pub(super) const KAFKA_CONTROLLER: Recipe = Recipe {
@@ -43,10 +43,9 @@ pub(super) const MESOS_MASTER: Recipe = Recipe {
         "It elects the leading master of Mesos, and processes that watch it exit if it changes. Stop the master instead.",
     ),
     matches: |directory| {
-        let first = directory.members(MemberKind::MesosMaster).and_then(Members::first);
-        let first = first.and_then(|first| directory.znode.child(&first.name));
+        let first = directory.first_member(MemberKind::MesosMaster);
         // The `UPID` of a master, in JSON as in a protocol buffer.
-        let is_master = first.is_some_and(|first| first.data().windows(7).any(|part| part == b"master@"));
+        let is_master = first.is_some_and(|first| first.data_contains("master@"));
         is_master || directory.path.segments().any(|segment| segment.contains("mesos"))
     },
     ..Recipe::DEFAULT
@@ -171,7 +170,7 @@ pub(super) const PULSAR_LEADER: Recipe = Recipe {
     layout: "`loadbalance/leader` ephemeral, with the address as JSON: its creator leads.",
     hands_off: Some("Its owner is the broker that balances Pulsar's load. Restart that broker instead."),
     directory: &["leader"],
-    matches: |directory| directory.parent_name() == "loadbalance" && directory.is_ephemeral(),
+    matches: |directory| directory.parent_name() == "loadbalance" && directory.znode.is_ephemeral(),
     ..LEADER_ZNODE
 };
 
@@ -183,7 +182,7 @@ pub(super) const HELIX_CONTROLLER: Recipe = Recipe {
         "Its owner is the leading controller of a Helix cluster. Restart that controller instead.",
     ),
     directory: &["LEADER"],
-    matches: |directory| directory.parent_name() == "CONTROLLER" && directory.is_ephemeral(),
+    matches: |directory| directory.parent_name() == "CONTROLLER" && directory.znode.is_ephemeral(),
     ..LEADER_ZNODE
 };
 

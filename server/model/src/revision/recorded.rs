@@ -17,7 +17,7 @@ use super::Revision;
 use crate::catalog::Catalog;
 use crate::history::{History, StalledLease, Tenure};
 use crate::holders::HolderRule;
-use crate::members::{Declarations, INNER_LOCK_SUFFIX};
+use crate::members::{Declarations, inner_lock_path};
 use crate::recipes::{DetectedLock, outer_directory};
 use crate::session_report::SessionReport;
 use crate::state::ClusterState;
@@ -127,24 +127,23 @@ impl RecordedZnode {
         let is_directory = is_lock_directory(state, path);
         let is_in_lock =
             is_directory || path.parent().is_some_and(|parent| is_lock_directory(state, &parent));
-        if !is_in_lock && znode.stat().owner().is_none() {
+        if !is_in_lock && !znode.is_ephemeral() {
             return None;
         }
-        let contender = contender(state, path);
-        let lock = contender.as_ref().map(|(lock, _)| lock);
+        let contender = state.contender(path);
+        let lock = contender.as_ref().map(|(lock, ..)| lock);
         let tenure = lock.and_then(|lock| state.history.tenures.get(lock));
         let tenure = tenure.filter(|tenure| tenure.holder == *path && tenure.seen);
         let stalled = lock.and_then(|lock| state.history.stalled_leases.get(lock));
         let stalled = stalled.filter(|stalled| stalled.lease == *path);
         Some(Self {
             record: recorded_part(znode.record(), is_directory, is_in_lock),
-            recipe: state.lock(path).map(|lock| LockRecipe {
-                recipe: lock.recipe.libraries(),
-                confidence: lock.recipe.confidence,
-            }),
+            recipe: recognition(state, path).map(|(recipe, _)| recipe),
             held_since: tenure.map(|tenure| tenure.since),
             stalled_since: stalled.map(|stalled| stalled.since),
-            lock: contender.filter(|(_, member)| member.state != MemberState::Present).map(|(lock, _)| lock),
+            lock: contender
+                .filter(|(.., member)| member.state != MemberState::Present)
+                .map(|(lock, ..)| lock),
         })
     }
 }
@@ -155,11 +154,11 @@ impl Revision {
         let RecordedMoment { declarations, znodes, queues, clients } = moment;
         let mut tree = Tree::default();
         for (path, znode) in &znodes {
-            put_with_parents(&mut tree, path, &znode.record);
+            tree.put_with_ancestors(path, znode.record.clone());
         }
         // Whether a queue is visible depends on its znode.
         for queue in queues.iter().filter(|queue| !znodes.contains_key(&queue.path)) {
-            put_with_parents(&mut tree, &queue.path, &Record::default());
+            tree.put_with_ancestors(&queue.path, Record::default());
         }
         let locks = znodes.iter().filter_map(|(path, znode)| {
             znode.recipe.as_ref().map(|LockRecipe { recipe, confidence }| (path, recipe, *confidence))
@@ -203,16 +202,6 @@ fn recorded_history(tree: &Tree, catalog: &Catalog, znodes: &BTreeMap<ZnodePath,
     history
 }
 
-/// Creates missing parents without data.
-fn put_with_parents(tree: &mut Tree, path: &ZnodePath, record: &Record) {
-    let parents = std::iter::successors(path.parent(), ZnodePath::parent);
-    let missing: Vec<ZnodePath> = parents.take_while(|parent| tree.get(parent).is_none()).collect();
-    for parent in missing.iter().rev() {
-        tree.put(parent, Record::default());
-    }
-    tree.put(path, record.clone());
-}
-
 /// The keys whose values differ, with the old and the new value.
 fn changed_entries<'a, T: PartialEq>(
     before: &'a OrdMap<ZnodePath, T>,
@@ -243,12 +232,9 @@ fn add_znodes(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock, found
 /// The directories in which a lock has its contenders: its own, and the parts of a semaphore.
 fn directories(path: &ZnodePath, rule: HolderRule) -> Vec<ZnodePath> {
     let parts = match rule {
-        HolderRule::CuratorSemaphore => vec![path.child("leases"), path.child("locks")],
-        HolderRule::KazooSemaphore => {
-            let inner = format!("{}{INNER_LOCK_SUFFIX}", path.name());
-            path.parent().map(|parent| parent.child(&inner)).into_iter().collect()
-        }
-        _ => Vec::new(),
+        HolderRule::CuratorSemaphore => [path.child("leases").ok(), path.child("locks").ok()],
+        HolderRule::KazooSemaphore => [inner_lock_path(path), None],
+        _ => [None, None],
     };
     std::iter::once(path.clone()).chain(parts.into_iter().flatten()).collect()
 }
@@ -258,13 +244,6 @@ fn is_lock_directory(state: &ClusterState, directory: &ZnodePath) -> bool {
         || outer_directory(directory).is_some_and(|path| {
             state.lock(&path).is_some_and(|lock| directories(&path, lock.rule).contains(directory))
         })
-}
-
-/// The lock for which a znode contends, and the znode as its member.
-fn contender(state: &ClusterState, path: &ZnodePath) -> Option<(ZnodePath, Member)> {
-    let (lock_path, lock) = state.lock_of(path)?;
-    let member = lock.rule.member(&state.directory(&lock_path)?, path)?;
-    Some((lock_path, member))
 }
 
 /// Omits the fields that views of locks and sessions do not need, because some of them change all the time.
@@ -284,7 +263,7 @@ fn find_acquired(
     after: &ClusterState,
     changes: &[ZnodeChange],
 ) -> BTreeSet<ZnodePath> {
-    let state_of = |path: &ZnodePath| contender(after, path).map(|(_, member)| member.state);
+    let state_of = |path: &ZnodePath| after.contender(path).map(|(.., member)| member.state);
     let still_waits =
         |waiter: &Member| matches!(state_of(&waiter.path), Some(MemberState::Waiting | MemberState::Pending));
     let joined = changes.iter().filter(|change| {

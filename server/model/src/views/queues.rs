@@ -103,8 +103,6 @@ fn queue_items(
     select: impl FnOnce(&QueueItems<'_>) -> Vec<Item>,
 ) -> Option<Vec<Item>> {
     let queue = revision.queue(path)?;
-    let full = revision.full();
-    let items = QueueItems::of(&full.tree, &full.catalog.member_indexes, queue);
-    let visible = items.and_then(|items| items.visible_in(&revision.tree));
+    let visible = revision.full().items(queue).and_then(|items| items.visible_in(&revision.tree));
     Some(visible.map(|items| select(&items)).unwrap_or_default())
 }

@@ -6,9 +6,7 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::recipe::{RecipeTrial, TrialMatch};
 
 use super::znodes::recipe;
-use crate::members::{
-    DeclarationError, Declarations, DeclaredRecipe, Directory, MemberIndex, MemberIndexes, Members,
-};
+use crate::members::{DeclarationError, Declarations, DeclaredRecipe, Directory, MemberIndex, MemberIndexes};
 use crate::recipes::{Detection, detect};
 use crate::revision::Revision;
 use crate::saturating_u32;
@@ -28,7 +26,7 @@ pub fn trial(
             continue;
         };
         // An ephemeral znode cannot have children.
-        if znode.child_count() == 0 && znode.stat().owner().is_some() {
+        if znode.child_count() == 0 && znode.is_ephemeral() {
             continue;
         }
         trial.paths += 1;
@@ -74,7 +72,7 @@ fn match_directory(revision: &Revision, declared: &Arc<DeclaredRecipe>, path: &Z
     let index = tree.get(path).and_then(|znode| MemberIndex::of(znode, Some(declared)));
     let indexes: MemberIndexes = index.into_iter().map(|index| (path.clone(), index)).collect();
     let Some(directory) = Directory::at(tree, &indexes, path) else { return found };
-    let members = directory.members(declared.member_kind()).map_or(0, Members::len);
+    let members = directory.member_count(declared.member_kind());
     found.members = saturating_u32(members);
     found.others = saturating_u32(directory.znode.child_count().saturating_sub(members));
     match detect(&directory) {
