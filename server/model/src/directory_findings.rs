@@ -99,17 +99,11 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     Some(Finding::new("list_size", severity, subject, sentence, vec![path.clone()]))
 }
 
-/// The findings of a queue with items in the directory `items`.
-pub(crate) fn of_queue(queue: &Directory<'_>, items: &ZnodePath, kind: MemberKind) -> Vec<Finding> {
-    let items = Directory::at(queue.tree, queue.member_indexes, items);
-    let subject = FindingSubject::Queue(queue.path.clone());
-    items.and_then(|items| foreign_item(&items, kind, subject)).into_iter().collect()
-}
-
 /// A child that is not an item, and what the consumers do with it.
-fn foreign_item(items: &Directory<'_>, kind: MemberKind, subject: FindingSubject) -> Option<Finding> {
-    let (count, name) = items.foreign_children(&[kind])?;
-    let members = name.and_then(|name| items.path.child(name).ok()).into_iter().collect();
+pub(crate) fn foreign_item(queue: &Directory<'_>, items: &ZnodePath, kind: MemberKind) -> Option<Finding> {
+    let (count, name) = queue.other(items)?.foreign_children(&[kind])?;
+    let subject = FindingSubject::Queue(queue.path.clone());
+    let members = name.and_then(|name| items.child(name).ok()).into_iter().collect();
     if let Some(name) = name.filter(|name| has_two_numbers(name)) {
         let sentence = format!(
             "{name} ends with several sequence numbers: a consumer returned this item, and another number was appended to its name \
@@ -124,12 +118,12 @@ fn foreign_item(items: &Directory<'_>, kind: MemberKind, subject: FindingSubject
         kind if kind.is_declared() => (Severity::Info, NOT_DECLARED),
         _ => (Severity::Info, "The consumers ignore it."),
     };
-    let sentence = describe_foreign((count, name), "producer", consequence);
+    let sentence = describe_foreign(count, name, "producer", consequence);
     Some(Finding::new("foreign_child", severity, subject, sentence, members))
 }
 
 /// Describes children of a lock or queue that its clients did not create: their number, and the name of one.
-fn describe_foreign((count, name): (usize, Option<&str>), creator: &str, consequence: &str) -> String {
+fn describe_foreign(count: usize, name: Option<&str>, creator: &str, consequence: &str) -> String {
     let children = if count == 1 { "one child" } else { "children" };
     let example = name.unwrap_or("one of them");
     format!("This directory has {children} that no {creator} created, for example {example}. {consequence}")

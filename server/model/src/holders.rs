@@ -67,19 +67,6 @@ trait Contenders {
 }
 
 impl HolderRule {
-    pub(crate) const fn first(members: MemberKind) -> Self {
-        Self::First { members, mode: LockMode::Exclusive }
-    }
-
-    /// The first candidate leads.
-    pub(crate) const fn leader(members: MemberKind) -> Self {
-        Self::First { members, mode: LockMode::Candidate }
-    }
-
-    pub(crate) const fn read_write(members: MemberKind) -> Self {
-        Self::ReadWrite { members, readers: ReaderRule::Nearest }
-    }
-
     /// Whether the directory has members for this rule. The two semaphores are recognised by their recipes.
     pub(crate) fn applies_to(&self, directory: &Directory<'_>) -> bool {
         match *self {

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, ZnodePath};
 
-use crate::holders::HolderRule;
+use crate::holders::{HolderRule, ReaderRule};
 use crate::members::{
     Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, inner_lock_path, is_symfony_token,
 };
@@ -210,14 +210,15 @@ impl Recipe {
         is_certain: |_| true,
     };
 
-    fn detect(&self, directory: &Directory<'_>) -> Option<Detection> {
-        let applies = match &self.structure {
+    fn applies_to(&self, directory: &Directory<'_>) -> bool {
+        let has_members = match &self.structure {
             Structure::Lock(_, rule) => rule.applies_to(directory),
             Structure::Queue(_, layout) => layout.applies_to(directory),
         };
-        if !applies || !self.siblings.exist(directory) || !(self.matches)(directory) {
-            return None;
-        }
+        has_members && self.siblings.exist(directory) && (self.matches)(directory)
+    }
+
+    fn apply(&self, directory: &Directory<'_>) -> Option<Detection> {
         Some(match self.structure {
             Structure::Lock(kind, rule) => Detection::Lock(DetectedLock::new(directory, self, kind, rule)),
             Structure::Queue(kind, layout) => {
@@ -225,16 +226,23 @@ impl Recipe {
             }
         })
     }
+}
 
-    fn confidence(&self, directory: &Directory<'_>) -> Confidence {
-        if (self.is_certain)(directory) { self.confidence } else { Confidence::Likely }
+impl Structure {
+    const fn mutex(members: MemberKind) -> Self {
+        Self::Lock(LockKind::Mutex, HolderRule::First { members, mode: LockMode::Exclusive })
     }
 
-    fn kind(&self) -> RecipeKind {
-        match self.structure {
-            Structure::Lock(kind, _) => RecipeKind::Lock(kind),
-            Structure::Queue(kind, _) => RecipeKind::Queue(kind),
-        }
+    const fn election(members: MemberKind) -> Self {
+        Self::Lock(LockKind::Election, HolderRule::First { members, mode: LockMode::Candidate })
+    }
+
+    const fn read_write(members: MemberKind) -> Self {
+        Self::Lock(LockKind::ReadWrite, HolderRule::ReadWrite { members, readers: ReaderRule::Nearest })
+    }
+
+    const fn group(members: MemberKind) -> Self {
+        Self::Lock(LockKind::Group, HolderRule::Group(members))
     }
 }
 
@@ -260,7 +268,10 @@ pub fn built_in_recipes() -> Vec<BuiltInRecipe> {
     recipes.dedup_by_key(|recipe| recipe.layout);
     let describe = |recipe: &Recipe| BuiltInRecipe {
         recipe: names_of(recipe.names),
-        kind: recipe.kind(),
+        kind: match recipe.structure {
+            Structure::Lock(kind, _) => RecipeKind::Lock(kind),
+            Structure::Queue(kind, _) => RecipeKind::Queue(kind),
+        },
         confidence: recipe.confidence,
         layout: recipe.layout.to_owned(),
     };
@@ -306,7 +317,8 @@ pub(crate) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     RECIPES
         .iter()
         .filter(|recipe| recipe.directory.is_empty() || recipe.directory.contains(&name))
-        .find_map(|recipe| recipe.detect(directory))
+        .filter(|recipe| recipe.applies_to(directory))
+        .find_map(|recipe| recipe.apply(directory))
 }
 
 /// Whether a directory is an inner part of a lock or a queue, which is recognised at the outer directory.

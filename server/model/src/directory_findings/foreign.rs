@@ -39,7 +39,7 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
         (Severity::Critical, Some(first), sentence)
     } else {
         let (severity, consequence) = library.consequence();
-        (severity, name, describe_foreign((count, name), "contender", consequence))
+        (severity, name, describe_foreign(count, name, "contender", consequence))
     };
     let members = name.and_then(|name| directory.path.child(name).ok()).into_iter().collect();
     Some(lock_finding(directory.path, "foreign_child", severity, sentence, members))

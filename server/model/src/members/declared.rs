@@ -127,11 +127,6 @@ impl DeclaredRecipe {
         RecipeNames::one(&format!("declared.{}", self.declaration.name))
     }
 
-    /// Whether a name is never used twice while its directory exists.
-    pub(crate) fn has_unique_names(&self) -> bool {
-        self.is_numbered || self.declaration.unique_names
-    }
-
     pub(crate) fn member_kind(&self) -> MemberKind {
         match self.declaration.kind {
             DeclaredKind::Queue => MemberKind::DeclaredItem,

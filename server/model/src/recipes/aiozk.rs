@@ -2,9 +2,8 @@
 
 use zooscope_protocol::{Confidence, LockKind};
 
-use super::Recipe;
-use super::Structure::Lock;
 use super::release::ReleaseRule;
+use super::{Recipe, Structure};
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
 
@@ -18,7 +17,7 @@ const RELEASE: ReleaseRule = ReleaseRule {
 
 pub(super) const LOCK: Recipe = Recipe {
     names: &["aiozk.Lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::AiozkLock)),
+    structure: Structure::mutex(MemberKind::AiozkLock),
     layout: "`lock-<32 hex>-<seq>` ephemeral: the lowest number holds.",
     release: RELEASE,
     ..Recipe::DEFAULT
@@ -26,7 +25,7 @@ pub(super) const LOCK: Recipe = Recipe {
 
 pub(super) const SHARED_LOCK: Recipe = Recipe {
     names: &["aiozk.SharedLock"],
-    structure: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::AiozkReadWrite)),
+    structure: Structure::read_write(MemberKind::AiozkReadWrite),
     layout: "`read-<32 hex>-<seq>` and `write-<32 hex>-<seq>` ephemeral, in one queue.",
     release: RELEASE,
     ..Recipe::DEFAULT
@@ -34,7 +33,7 @@ pub(super) const SHARED_LOCK: Recipe = Recipe {
 
 pub(super) const ELECTION: Recipe = Recipe {
     names: &["aiozk.LeaderElection"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::AiozkCandidate)),
+    structure: Structure::election(MemberKind::AiozkCandidate),
     layout: "`candidate-<32 hex>-<seq>` ephemeral: the lowest number leads.",
     release: RELEASE,
     ..Recipe::DEFAULT
@@ -44,7 +43,7 @@ pub(super) const ELECTION: Recipe = Recipe {
 /// are held. Their maximum number is not stored.
 pub(super) const LEASE: Recipe = Recipe {
     names: &["aiozk.Lease"],
-    structure: Lock(LockKind::Lease, HolderRule::All(MemberKind::AiozkLease)),
+    structure: Structure::Lock(LockKind::Lease, HolderRule::All(MemberKind::AiozkLease)),
     layout: "`lease-<32 hex>-<seq>` ephemeral, with its end as data: each one holds.",
     hands_off: Some("A lease of aiozk ends by itself at the time in its data, and nobody waits for it."),
     release: RELEASE,
@@ -54,7 +53,7 @@ pub(super) const LEASE: Recipe = Recipe {
 /// Any program may choose such names.
 pub(super) const PARTY: Recipe = Recipe {
     names: &["aiozk.Party"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::AiozkMember)),
+    structure: Structure::group(MemberKind::AiozkMember),
     confidence: Confidence::Likely,
     layout: "`<name>-<32 hex>-<seq>` ephemeral.",
     ..Recipe::DEFAULT
@@ -63,7 +62,7 @@ pub(super) const PARTY: Recipe = Recipe {
 /// `sentinel` is created as soon as there are enough participants.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["aiozk.DoubleBarrier"],
-    structure: Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::AiozkWorker)),
+    structure: Structure::Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::AiozkWorker)),
     layout: "`worker-<32 hex>-<seq>` ephemeral for each participant. All wait for `sentinel`, which is created once there are enough.",
     ..super::DOUBLE_BARRIER
 };

@@ -3,9 +3,8 @@
 use serde_json::{Map, Value};
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
-use super::Structure::{Lock, Queue};
 use super::release::{IdentityPin, ReleaseRule};
-use super::{LEADER_ZNODE, QueueLayout, Recipe, Siblings};
+use super::{LEADER_ZNODE, QueueLayout, Recipe, Siblings, Structure};
 use crate::holders::HolderRule;
 use crate::members::{MemberKind, is_symfony_token};
 use crate::tree::Znode;
@@ -14,7 +13,7 @@ use crate::tree::Znode;
 /// holds; a child whose name does not end in a number makes every `Lock()` fail and leave its znode behind.
 pub(super) const GO_LOCK: Recipe = Recipe {
     names: &["go-zookeeper.Lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::GoLock)),
+    structure: Structure::mutex(MemberKind::GoLock),
     layout: "`_c_<32 hex>-lock-<seq>` ephemeral: the lowest number of all children holds.",
     release: ReleaseRule {
         pin: IdentityPin::UniqueName,
@@ -33,7 +32,7 @@ pub(super) const GO_LOCK: Recipe = Recipe {
 /// its predecessor.
 pub(super) const RUST_LOCK: Recipe = Recipe {
     names: &["zookeeper-client.Lock", "php-zookeeper-recipes.Lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::ClientLock)),
+    structure: Structure::mutex(MemberKind::ClientLock),
     confidence: Confidence::Likely,
     layout: "`n-<seq>`, `lock-<seq>` or `<anything>-lock-<seq>` ephemeral: the lowest number holds.",
     release: ReleaseRule {
@@ -49,7 +48,7 @@ pub(super) const RUST_LOCK: Recipe = Recipe {
 /// The `zookeeper-async` crate (Rust), 4.1 (`recipes/shared_lock.rs`). A waiter watches its predecessor.
 pub(super) const RUST_ASYNC_LOCK: Recipe = Recipe {
     names: &["zookeeper-async.Lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::UuidLock)),
+    structure: Structure::mutex(MemberKind::UuidLock),
     confidence: Confidence::Likely,
     layout: "`<uuid>_<seq>` ephemeral: the lowest number holds.",
     matches: |directory| directory.all_are(MemberKind::UuidLock),
@@ -60,7 +59,7 @@ pub(super) const RUST_ASYNC_LOCK: Recipe = Recipe {
 /// deleted, and joins again. The queue of this crate has the layout of ZooKeeper's own.
 pub(super) const RUST_LEADER_LATCH: Recipe = Recipe {
     names: &["zookeeper-crate.LeaderLatch"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::CrateLatch)),
+    structure: Structure::election(MemberKind::CrateLatch),
     confidence: Confidence::Likely,
     layout: "`latch-<id>-<seq>` ephemeral: the lowest number leads.",
     ..Recipe::DEFAULT
@@ -70,7 +69,7 @@ pub(super) const RUST_LEADER_LATCH: Recipe = Recipe {
 /// directory is deleted when it is empty.
 pub(super) const RUBY_LOCK: Recipe = Recipe {
     names: &["zk-ruby.ExclusiveLocker"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::RubyLock)),
+    structure: Structure::mutex(MemberKind::RubyLock),
     confidence: Confidence::Likely,
     layout: "`ex<seq>` ephemeral: the lowest number holds.",
     matches: |directory| {
@@ -82,7 +81,7 @@ pub(super) const RUBY_LOCK: Recipe = Recipe {
 
 pub(super) const RUBY_SHARED_LOCK: Recipe = Recipe {
     names: &["zk-ruby.SharedLocker", "zk-ruby.ExclusiveLocker"],
-    structure: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::RubyLock)),
+    structure: Structure::read_write(MemberKind::RubyLock),
     confidence: Confidence::Likely,
     layout: "`sh<seq>` and `ex<seq>` ephemeral, in one queue.",
     ..Recipe::DEFAULT
@@ -92,7 +91,7 @@ pub(super) const RUBY_SHARED_LOCK: Recipe = Recipe {
 /// shown as waiting.
 pub(super) const RUBY_SEMAPHORE: Recipe = Recipe {
     names: &["zk-ruby.Semaphore"],
-    structure: Lock(LockKind::Semaphore, HolderRule::Group(MemberKind::RubySemaphore)),
+    structure: Structure::Lock(LockKind::Semaphore, HolderRule::Group(MemberKind::RubySemaphore)),
     confidence: Confidence::Likely,
     layout: "`sem<seq>` ephemeral. The number of holders is not stored.",
     ..Recipe::DEFAULT
@@ -101,7 +100,7 @@ pub(super) const RUBY_SEMAPHORE: Recipe = Recipe {
 /// `ZK::Election`, in `/_zkelection/<name>`.
 pub(super) const RUBY_ELECTION: Recipe = Recipe {
     names: &["zk-ruby.Election"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::RubyBallot)),
+    structure: Structure::election(MemberKind::RubyBallot),
     confidence: Confidence::Likely,
     layout: "`ballot<seq>` ephemeral, and `leader_ack` once the leader is active: the lowest number leads.",
     ..Recipe::DEFAULT
@@ -111,7 +110,7 @@ pub(super) const RUBY_ELECTION: Recipe = Recipe {
 /// when it is done.
 pub(super) const RUBY_QUEUE: Recipe = Recipe {
     names: &["zk-ruby.MessageQueue"],
-    structure: Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::RubyMessage)),
+    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::RubyMessage)),
     confidence: Confidence::Likely,
     layout: "`_zkqueues/<queue>/message<seq>` persistent.",
     matches: |directory| directory.is_below("_zkqueues"),
@@ -121,7 +120,7 @@ pub(super) const RUBY_QUEUE: Recipe = Recipe {
 /// Symfony's Lock with its `ZookeeperStore` (PHP), 6. Clients do not queue: they try again.
 pub(super) const SYMFONY_LOCK: Recipe = Recipe {
     names: &["symfony.ZookeeperStore"],
-    structure: Lock(LockKind::Mutex, HolderRule::Znode { mode: LockMode::Exclusive }),
+    structure: Structure::Lock(LockKind::Mutex, HolderRule::Znode { mode: LockMode::Exclusive }),
     confidence: Confidence::Likely,
     layout: "One ephemeral znode with a token of 32 bytes in base64 as data: its creator holds.",
     matches: |directory| {

@@ -2,9 +2,8 @@
 
 use zooscope_protocol::{Confidence, LockKind, QueueKind};
 
-use super::Structure::{Lock, Queue};
 use super::release::{IdentityPin, ReleaseRule};
-use super::{QueueLayout, Recipe, is_single_lock};
+use super::{QueueLayout, Recipe, Structure, is_single_lock};
 use crate::holders::{HolderRule, ReaderRule};
 use crate::members::{Directory, ItemNameShape, MemberKind, Members, is_uuid};
 use crate::tree::Znode;
@@ -27,7 +26,7 @@ pub(super) const LOCK_RELEASE: ReleaseRule = ReleaseRule {
 /// by what follows `lock-`, or else by the whole name. A waiter watches its predecessor.
 pub(super) const MUTEX: Recipe = Recipe {
     names: &["curator.InterProcessMutex", "curator.LeaderSelector", "zookeeper-client.Lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::CuratorLock)),
+    structure: Structure::mutex(MemberKind::CuratorLock),
     layout: "`_c_<uuid>-lock-<seq>` ephemeral: the lowest number holds.",
     release: LOCK_RELEASE,
     ..Recipe::DEFAULT
@@ -41,7 +40,7 @@ pub(super) const MUTEX: Recipe = Recipe {
 /// znodes.
 pub(super) const MIXED_LOCK: Recipe = Recipe {
     names: &["curator.InterProcessMutex", "go-zookeeper.Lock", "zookeeper-client.Lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::FirstOfSeveral),
+    structure: Structure::Lock(LockKind::Mutex, HolderRule::FirstOfSeveral),
     confidence: Confidence::Likely,
     layout: "`…lock-<seq>` ephemeral of several libraries in one directory: the lowest number holds.",
     ..Recipe::DEFAULT
@@ -53,7 +52,7 @@ pub(super) const MIXED_LOCK: Recipe = Recipe {
 /// reader of another thread, which waits. So only a reader with the writer's number certainly holds.
 pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     names: &["curator.InterProcessReadWriteLock"],
-    structure: Lock(
+    structure: Structure::Lock(
         LockKind::ReadWrite,
         HolderRule::ReadWrite { members: MemberKind::CuratorReadWrite, readers: ReaderRule::Curator },
     ),
@@ -68,7 +67,7 @@ pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
 /// written, the watch is gone, and the candidate never leads.
 pub(super) const LEADER_LATCH: Recipe = Recipe {
     names: &["curator.LeaderLatch", "zookeeper-client.Lock"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::CuratorLatch)),
+    structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`_c_<uuid>-latch-<seq>` ephemeral: the lowest number leads.",
     release: ReleaseRule {
         pin: IdentityPin::UniqueName,
@@ -93,7 +92,7 @@ pub(super) const LEADER_LATCH: Recipe = Recipe {
 /// blocks the semaphore forever.
 pub(super) const SEMAPHORE: Recipe = Recipe {
     names: &["curator.InterProcessSemaphoreV2", "curator.InterProcessSemaphoreMutex"],
-    structure: Lock(LockKind::Semaphore, HolderRule::CuratorSemaphore),
+    structure: Structure::Lock(LockKind::Semaphore, HolderRule::CuratorSemaphore),
     layout: "`leases/_c_<uuid>-lease-<seq>` for each holder; waiters in `locks/_c_<uuid>-lock-<seq>`.",
     release: ReleaseRule {
         pin: IdentityPin::UniqueName,
@@ -130,7 +129,7 @@ pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
 /// they are in a directory `locks` there (`ZooKeeperStateHandleStore`).
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["curator.DistributedDoubleBarrier"],
-    structure: Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::CuratorParticipant)),
+    structure: Structure::Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::CuratorParticipant)),
     layout: "`<uuid>` ephemeral for each participant. All wait for `ready`, which is created once there are enough.",
     matches: |directory| {
         // `ObjectStreamConstants`.
@@ -149,7 +148,7 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
 /// is deleted is created again at once.
 pub(super) const GROUP_MEMBER: Recipe = Recipe {
     names: &["curator.GroupMember", "zookeeper-docs.GroupMembership"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::Ephemeral)),
+    structure: Structure::group(MemberKind::Ephemeral),
     confidence: Confidence::Likely,
     layout: "Only ephemeral children without a number, from at least two sessions.",
     matches: |directory| {
@@ -166,7 +165,7 @@ pub(super) const GROUP_MEMBER: Recipe = Recipe {
 /// Without a lock path a consumer deletes an item before it processes it. The lock path is not stored.
 pub(super) const QUEUE: Recipe = Recipe {
     names: &["curator.DistributedQueue"],
-    structure: Queue(QueueKind::Fifo, QueueLayout::Curator),
+    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Curator),
     layout: "`queue-<seq>` persistent, data framed by ItemSerializer; with a lock path, `<lock path>/<same name>` while a consumer \
              processes the item.",
     ..Recipe::DEFAULT
@@ -188,7 +187,7 @@ pub(super) const QUEUE_SHARD: Recipe = Recipe {
 /// time of another century, shows that they are ids.
 pub(super) const ID_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedIdQueue"],
-    structure: Queue(QueueKind::Id, QueueLayout::Curator),
+    structure: Structure::Queue(QueueKind::Id, QueueLayout::Curator),
     layout: "`queue-|<id>|<seq>` persistent, data framed.",
     matches: |directory| {
         let has = |shape| count_of_shape(directory, shape) > 0;
@@ -201,7 +200,7 @@ pub(super) const ID_QUEUE: Recipe = Recipe {
 /// put back by the library after a failure.
 pub(super) const PRIORITY_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedPriorityQueue"],
-    structure: Queue(QueueKind::Priority, QueueLayout::Curator),
+    structure: Structure::Queue(QueueKind::Priority, QueueLayout::Curator),
     layout: "`queue-<sign><8 hex digits><seq>` persistent, data framed.",
     matches: |directory| count_of_shape(directory, ItemNameShape::Priority) > 0,
     ..Recipe::DEFAULT
@@ -210,7 +209,7 @@ pub(super) const PRIORITY_QUEUE: Recipe = Recipe {
 /// `DistributedDelayQueue`. The time is in milliseconds since 1970. An item without one, or with one that has passed, is taken at once.
 pub(super) const DELAY_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedDelayQueue"],
-    structure: Queue(QueueKind::Delay, QueueLayout::Curator),
+    structure: Structure::Queue(QueueKind::Delay, QueueLayout::Curator),
     layout: "`queue-|<time, hex>|<seq>` persistent, data framed.",
     matches: |directory| count_of_shape(directory, ItemNameShape::Delay) > 0,
     ..Recipe::DEFAULT

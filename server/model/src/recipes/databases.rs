@@ -1,10 +1,8 @@
 //! Databases: Solr 8 and 9, ClickHouse 18.16 to 22.11, Vitess, and Patroni 4.0 for PostgreSQL.
 
-use zooscope_protocol::{LockKind, QueueKind};
+use zooscope_protocol::QueueKind;
 
-use super::Structure::{Lock, Queue};
-use super::{LEADER_ZNODE, QueueLayout, Recipe, Siblings};
-use crate::holders::HolderRule;
+use super::{LEADER_ZNODE, QueueLayout, Recipe, Siblings, Structure};
 use crate::members::{Directory, MemberKind};
 
 /// Solr's elections of the overseer and of each shard (`LeaderElector`): `/overseer_elect/election` and
@@ -12,7 +10,7 @@ use crate::members::{Directory, MemberKind};
 /// the number of the second, so two can be equal: those are sorted by name.
 pub(super) const SOLR_ELECTION: Recipe = Recipe {
     names: &["solr.LeaderElector"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::SolrCandidate)),
+    structure: Structure::election(MemberKind::SolrCandidate),
     layout: "`election/<session>-<node>-n_<seq>` ephemeral: the lowest number leads.",
     hands_off: Some(
         "It elects a leader in Solr: a node whose candidate is deleted cannot lead until it has a new session. Use the Collections API \
@@ -25,7 +23,7 @@ pub(super) const SOLR_ELECTION: Recipe = Recipe {
 /// Requests to Solr's overseer (`OverseerTaskQueue`). The answer has the number of the request.
 pub(super) const SOLR_TASK_QUEUE: Recipe = Recipe {
     names: &["solr.OverseerTaskQueue"],
-    structure: Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
+    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
     layout: "`collection-queue-work/qn-<seq>` persistent, and `qnr-<same number>` ephemeral where its sender waits for the answer.",
     hands_off: Some(
         "It is a queue of Solr's overseer: the sender of a request waits for an answer with the same number, so a request that gets another \
@@ -51,7 +49,7 @@ fn is_task_queue(directory: &Directory<'_>) -> bool {
 /// `blocks`, `block_numbers`, `mutations` and `temp` of the table are internal, not queues.
 pub(super) const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
     names: &["clickhouse.ReplicationQueue"],
-    structure: Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::ClickhouseEntry)),
+    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::ClickhouseEntry)),
     layout: "`replicas/<replica>/queue/queue-<seq>` persistent, data that begins with `format version: `.",
     hands_off: Some(
         "It is the replication queue of a ClickHouse replica: a change here lets replicas diverge. Use SYSTEM SYNC REPLICA or SYSTEM RESTART \
@@ -65,7 +63,7 @@ pub(super) const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
 /// `DDLWorker`. In the children `active` and `finished` of a query each host reports its progress. A finished query is deleted later.
 pub(super) const CLICKHOUSE_DDL_QUEUE: Recipe = Recipe {
     names: &["clickhouse.DDLWorker"],
-    structure: Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::ClickhouseQuery)),
+    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::ClickhouseQuery)),
     layout: "`task_queue/ddl/query-<seq>` persistent, data that begins with `version: `.",
     hands_off: Some(
         "It is ClickHouse's log of distributed DDL, which every host reads for itself: a query that gets another number runs again, and one \
@@ -79,7 +77,7 @@ pub(super) const CLICKHOUSE_DDL_QUEUE: Recipe = Recipe {
 /// predecessor.
 pub(super) const CLICKHOUSE_ELECTION: Recipe = Recipe {
     names: &["clickhouse.LeaderElection"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::ClickhouseCandidate)),
+    structure: Structure::election(MemberKind::ClickhouseCandidate),
     layout: "`leader_election/leader_election-<seq>` ephemeral: the lowest number leads.",
     hands_off: Some(
         "It elects the replica of a ClickHouse table that assigns merges. It is not known how a replica reacts if its candidate is \
@@ -92,7 +90,7 @@ pub(super) const CLICKHOUSE_ELECTION: Recipe = Recipe {
 /// The locks in Vitess' topology (`zk2topo`). Without the JSON it is the lock of another program that uses the same rule.
 pub(super) const VITESS_LOCK: Recipe = Recipe {
     names: &["vitess.Lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::BareLock)),
+    structure: Structure::mutex(MemberKind::BareLock),
     layout: "`locks/<seq>` ephemeral, data JSON with a `HostName`: the lowest number holds.",
     hands_off: Some(
         "It protects Vitess' topology while a command changes it: without it two commands could change it at once. End the command that holds \
@@ -121,7 +119,7 @@ pub(super) const PATRONI_LEADER: Recipe = Recipe {
 
 pub(super) const PATRONI_MEMBERS: Recipe = Recipe {
     names: &["patroni.Members"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::Ephemeral)),
+    structure: Structure::group(MemberKind::Ephemeral),
     layout: "`members/<name>` ephemeral, beside `initialize`.",
     hands_off: Some("A member of Patroni writes its znode again and again. Use `patronictl` instead."),
     directory: &["members"],

@@ -67,7 +67,9 @@ pub(crate) struct OrphanedMark {
 impl DetectedRecipe {
     fn new(recipe: &Recipe, directory: &Directory<'_>) -> Self {
         let &Recipe { names, hands_off, layout, .. } = recipe;
-        Self { names, declared: None, confidence: recipe.confidence(directory), hands_off, layout }
+        let confidence = if (recipe.is_certain)(directory) { recipe.confidence } else { Confidence::Likely };
+        let declared = directory.declared().filter(|_| confidence == Confidence::Declared).cloned();
+        Self { names, declared, confidence, hands_off, layout }
     }
 
     pub(crate) fn libraries(&self) -> RecipeNames {
@@ -125,19 +127,17 @@ impl DetectedQueue {
         let first = members.and_then(|members| members.in_creation_order().next());
         let oldest = first.and_then(|name| directory.tree.get(&items)?.child(name));
         let taken_items = taken.as_ref().and_then(|taken| TakenItems::scan(directory, &items, taken));
-        let mut queue = Self {
+        Some(Self {
             recipe: DetectedRecipe::new(recipe, directory),
             kind,
             item_kind,
             depth: saturating_u32(members.map_or(0, Members::len)),
             taken_items: taken_items.unwrap_or_default(),
             oldest: oldest.map(|item| item.stat().ctime),
-            findings: Vec::new(),
+            findings: directory_findings::foreign_item(directory, &items, item_kind).into_iter().collect(),
             items,
             taken,
-        };
-        queue.findings = directory_findings::of_queue(directory, &queue.items, item_kind);
-        Some(queue)
+        })
     }
 
     /// The same queue without items.

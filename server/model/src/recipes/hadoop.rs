@@ -2,9 +2,8 @@
 
 use zooscope_protocol::{LockKind, LockMode};
 
-use super::Structure::Lock;
-use super::{LEADER_ZNODE, Recipe, Siblings, curator};
-use crate::holders::{HolderRule, ReaderRule};
+use super::{LEADER_ZNODE, Recipe, Siblings, Structure, curator};
+use crate::holders::HolderRule;
 use crate::members::MemberKind;
 
 /// `ActiveStandbyElector` of HDFS' failover controllers and of YARN's resource managers. The client that creates the lock is active, the
@@ -24,7 +23,7 @@ pub(super) const ACTIVE_STANDBY_ELECTOR: Recipe = Recipe {
 /// The fencing lock of YARN's `ZKRMStateStore`, which is visible only if something went wrong.
 pub(super) const YARN_FENCING_LOCK: Recipe = Recipe {
     names: &["yarn.ZKRMStateStore"],
-    structure: Lock(LockKind::Mutex, HolderRule::Znode { mode: LockMode::Exclusive }),
+    structure: Structure::Lock(LockKind::Mutex, HolderRule::Znode { mode: LockMode::Exclusive }),
     layout: "`ZKRMStateRoot/RM_ZK_FENCING_LOCK`, created and deleted in the transaction of each change.",
     hands_off: Some(
         "YARN's resource manager creates and deletes this znode in one transaction. While it exists, no state is stored. Look at the resource \
@@ -40,7 +39,7 @@ pub(super) const YARN_FENCING_LOCK: Recipe = Recipe {
 /// except for an instant, and clients do not queue.
 pub(super) const HIVE_LOCK: Recipe = Recipe {
     names: &["hive.ZooKeeperHiveLockManager"],
-    structure: Lock(LockKind::ReadWrite, HolderRule::All(MemberKind::HiveLock)),
+    structure: Structure::Lock(LockKind::ReadWrite, HolderRule::All(MemberKind::HiveLock)),
     layout: "`LOCK-<SHARED, EXCLUSIVE or SEMI_SHARED>-<seq>` below a database, a table or a partition: each one holds.",
     hands_off: Some(
         "It is a lock of Hive on a table or a partition: use UNLOCK TABLE or end the query. If the HiveServer that its data names no \
@@ -52,7 +51,7 @@ pub(super) const HIVE_LOCK: Recipe = Recipe {
 /// HBase 1.x, `TableLockManager`. A lock is released with its version, so writing to it makes the release fail.
 pub(super) const HBASE_TABLE_LOCK: Recipe = Recipe {
     names: &["hbase.TableLockManager"],
-    structure: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::SharedLock)),
+    structure: Structure::read_write(MemberKind::SharedLock),
     layout: "`table-lock/<table>/read-<seq>` and `write-<seq>` ephemeral, in one queue.",
     hands_off: Some(
         "It is a lock of HBase on a table: if it is deleted, the master continues as if it held it. Look at the master's procedures first.",
@@ -75,7 +74,7 @@ pub(super) const HBASE_MASTER: Recipe = Recipe {
 
 pub(super) const HBASE_REGION_SERVERS: Recipe = Recipe {
     names: &["hbase.RegionServers"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::Ephemeral)),
+    structure: Structure::group(MemberKind::Ephemeral),
     layout: "`rs/<host>,<port>,<start>` ephemeral, beside `hbaseid`.",
     hands_off: Some(
         "If the znode of a region server is deleted, HBase considers the server dead and moves its regions. Stop the server instead.",
@@ -88,7 +87,7 @@ pub(super) const HBASE_REGION_SERVERS: Recipe = Recipe {
 /// Oozie's `ZKLocksService`: Curator's locks at `<namespace>/locks/<job>`.
 pub(super) const OOZIE_LOCK: Recipe = Recipe {
     names: &["oozie.ZKLocksService", "curator.InterProcessMutex"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::CuratorLock)),
+    structure: Structure::mutex(MemberKind::CuratorLock),
     layout: "`locks/<job>/_c_<uuid>-lock-<seq>` ephemeral below `oozie`: the lowest number holds.",
     hands_off: Some(
         "It is a lock of Oozie on a job: without it two servers could process the job at once. Kill the job in Oozie instead.",
@@ -104,10 +103,7 @@ pub(super) const OOZIE_LOCK: Recipe = Recipe {
 
 pub(super) const OOZIE_READ_WRITE_LOCK: Recipe = Recipe {
     names: &["oozie.ZKLocksService", "curator.InterProcessReadWriteLock"],
-    structure: Lock(
-        LockKind::ReadWrite,
-        HolderRule::ReadWrite { members: MemberKind::CuratorReadWrite, readers: ReaderRule::Curator },
-    ),
+    structure: curator::READ_WRITE_LOCK.structure,
     layout: "`locks/<job>/_c_<uuid>-__READ__<seq>` and `_c_<uuid>-__WRIT__<seq>` ephemeral below `oozie`, in one queue.",
     matches: |directory| directory.parent_name() == "locks" && directory.is_below("oozie"),
     ..OOZIE_LOCK
@@ -116,7 +112,7 @@ pub(super) const OOZIE_READ_WRITE_LOCK: Recipe = Recipe {
 /// `ServiceLock` (`ZooLock`). A server watches its own znode, and its process halts if that is deleted.
 pub(super) const ACCUMULO_LOCK: Recipe = Recipe {
     names: &["accumulo.ServiceLock"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::AccumuloLock)),
+    structure: Structure::election(MemberKind::AccumuloLock),
     layout: "`zlock#<uuid>#<seq>` ephemeral: the lowest number is the active server.",
     hands_off: Some(
         "It is the lock of an Accumulo server, which halts at once if it loses the lock. Use `accumulo admin stop` instead.",

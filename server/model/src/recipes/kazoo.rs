@@ -4,9 +4,8 @@
 
 use zooscope_protocol::{LockKind, LockMode, QueueKind};
 
-use super::Structure::{Lock, Queue};
 use super::release::{IdentityPin, ReleaseRule};
-use super::{QueueLayout, Recipe, Siblings};
+use super::{QueueLayout, Recipe, Siblings, Structure};
 use crate::holders::{HolderRule, kazoo_limit, lease_end};
 use crate::members::{Directory, MemberKind, inner_lock_path};
 
@@ -25,7 +24,7 @@ const LOCK_RELEASE: ReleaseRule = ReleaseRule {
 /// predecessor. A `Lock` object reuses its uuid, so names are unique only as long as the directory exists, which is never removed.
 pub(super) const LOCK: Recipe = Recipe {
     names: &["kazoo.Lock", "kazoo.Election", "kazoo.WriteLock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::KazooLock)),
+    structure: Structure::mutex(MemberKind::KazooLock),
     layout: "`<32 hex>__lock__<seq>`: the lowest number holds.",
     release: LOCK_RELEASE,
     // A NonBlockingLease briefly takes such a lock beside its own znode.
@@ -39,7 +38,7 @@ pub(super) const LOCK: Recipe = Recipe {
 /// the reader holds, but in fact nobody does. Only the watches show it.
 pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     names: &["kazoo.ReadLock", "kazoo.WriteLock"],
-    structure: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::KazooLock)),
+    structure: Structure::read_write(MemberKind::KazooLock),
     layout: "Writers `<32 hex>__lock__<seq>` and readers `<32 hex>__rlock__<seq>` in one queue.",
     release: LOCK_RELEASE,
     matches: |directory| {
@@ -54,7 +53,7 @@ pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
 /// deleted, too many clients hold.
 pub(super) const SEMAPHORE: Recipe = Recipe {
     names: &["kazoo.Semaphore"],
-    structure: Lock(LockKind::Semaphore, HolderRule::KazooSemaphore),
+    structure: Structure::Lock(LockKind::Semaphore, HolderRule::KazooSemaphore),
     layout: "`<32 hex>` ephemeral for each holder, with their maximum number as the directory's data; waiters in `<directory>-__lock__`.",
     release: ReleaseRule {
         pin: IdentityPin::Touch,
@@ -96,7 +95,10 @@ const LEASE_HOLDER: &str = "lease_holder";
 /// do not wait. To take it, a client briefly takes a kazoo lock in the same directory.
 pub(super) const LEASE: Recipe = Recipe {
     names: &["kazoo.NonBlockingLease"],
-    structure: Lock(LockKind::Lease, HolderRule::Child { name: LEASE_HOLDER, mode: LockMode::Lease }),
+    structure: Structure::Lock(
+        LockKind::Lease,
+        HolderRule::Child { name: LEASE_HOLDER, mode: LockMode::Lease },
+    ),
     layout: "`lease_holder` persistent, with the holder and the end as JSON: that client holds until then.",
     release: ReleaseRule {
         pin: IdentityPin::Touch,
@@ -131,7 +133,7 @@ fn has_numeric_name(directory: &Directory<'_>) -> bool {
 /// leaving looks like entering.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["kazoo.DoubleBarrier"],
-    structure: Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::KazooLease)),
+    structure: Structure::Lock(LockKind::Barrier, HolderRule::Barrier(MemberKind::KazooLease)),
     layout: "`<32 hex>` ephemeral for each participant. All wait for `ready`, which is created once there are enough.",
     // The leases of a semaphore have the same names; its directory has the limit as data. Persistent znodes with such names can be
     // anything.
@@ -141,14 +143,14 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
 
 pub(super) const PARTY: Recipe = Recipe {
     names: &["kazoo.Party"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::KazooParty)),
+    structure: Structure::group(MemberKind::KazooParty),
     layout: "`<32 hex>__party__` ephemeral.",
     ..Recipe::DEFAULT
 };
 
 pub(super) const SHALLOW_PARTY: Recipe = Recipe {
     names: &["kazoo.ShallowParty"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::KazooShallow)),
+    structure: Structure::group(MemberKind::KazooShallow),
     layout: "`<32 hex>-<identifier>` ephemeral, data the same identifier.",
     ..Recipe::DEFAULT
 };
@@ -167,7 +169,7 @@ pub(super) const SET_PARTITIONER: Recipe = Recipe {
 /// child, whatever its name.
 pub(super) const QUEUE: Recipe = Recipe {
     names: &["kazoo.Queue"],
-    structure: Queue(QueueKind::Priority, QueueLayout::Children(MemberKind::KazooEntry)),
+    structure: Structure::Queue(QueueKind::Priority, QueueLayout::Children(MemberKind::KazooEntry)),
     layout: "`entry-<priority>-<seq>` persistent.",
     ..Recipe::DEFAULT
 };
@@ -175,7 +177,7 @@ pub(super) const QUEUE: Recipe = Recipe {
 /// `LockingQueue`. The data of a mark is the consumer's uuid. If a consumer dies, its entry is free again.
 pub(super) const LOCKING_QUEUE: Recipe = Recipe {
     names: &["kazoo.LockingQueue"],
-    structure: Queue(QueueKind::Locking, QueueLayout::Kazoo),
+    structure: Structure::Queue(QueueKind::Locking, QueueLayout::Kazoo),
     layout: "`entries/entry-<priority>-<seq>` persistent, and `taken/<same name>` ephemeral while a consumer processes it.",
     ..Recipe::DEFAULT
 };
@@ -188,7 +190,7 @@ pub(super) fn is_locking_queue(directory: &Directory<'_>) -> bool {
 /// job stays on the board until its owner consumes it or moves it to `.trash`.
 pub(super) const TASKFLOW_JOB_BOARD: Recipe = Recipe {
     names: &["taskflow.JobBoard"],
-    structure: Queue(QueueKind::Locking, QueueLayout::TaskFlow),
+    structure: Structure::Queue(QueueKind::Locking, QueueLayout::TaskFlow),
     layout: "`job<seq>` persistent, data JSON with a `uuid`, and `job<seq>.lock` ephemeral while a worker has claimed the job.",
     hands_off: Some(
         "It is a job board of TaskFlow: workers refer to a job by its znode, and keep its state elsewhere under its `uuid`. Post or trash \

@@ -2,11 +2,9 @@
 //!
 //! Some of them elect with a recipe of Curator, which does not notice that a leader's znode was deleted.
 
-use zooscope_protocol::{Confidence, LockKind};
+use zooscope_protocol::Confidence;
 
-use super::Structure::Lock;
-use super::{LEADER_ZNODE, Recipe, Siblings};
-use crate::holders::HolderRule;
+use super::{LEADER_ZNODE, Recipe, Siblings, Structure};
 use crate::members::MemberKind;
 
 /// Kafka with ZooKeeper (`KafkaController`). The broker that creates `/controller` is the controller; the others watch it.
@@ -25,7 +23,7 @@ pub(super) const KAFKA_CONTROLLER: Recipe = Recipe {
 /// `/config/changes/config_change_<seq>`, persistent, is a log that every broker reads, not a queue.
 pub(super) const KAFKA_BROKERS: Recipe = Recipe {
     names: &["kafka.Brokers"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::Ephemeral)),
+    structure: Structure::group(MemberKind::Ephemeral),
     layout: "`brokers/ids/<id>` ephemeral, data JSON with host and port.",
     hands_off: Some("A broker of Kafka whose znode is deleted is considered dead. Stop the broker instead."),
     directory: &["ids"],
@@ -37,7 +35,7 @@ pub(super) const KAFKA_BROKERS: Recipe = Recipe {
 /// membership.
 pub(super) const MESOS_MASTER: Recipe = Recipe {
     names: &["mesos.MasterContender"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::MesosMaster)),
+    structure: Structure::election(MemberKind::MesosMaster),
     layout: "`info_<seq>` or `json.info_<seq>` ephemeral: the lowest number leads.",
     hands_off: Some(
         "It elects the leading master of Mesos, and processes that watch it exit if it changes. Stop the master instead.",
@@ -58,7 +56,7 @@ pub(super) const MESOS_MASTER_BY_NAMES: Recipe =
 /// Storm's Nimbus: a Curator `LeaderLatch`, data `host:port`.
 pub(super) const STORM_LEADER: Recipe = Recipe {
     names: &["storm.LeaderElector", "curator.LeaderLatch"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::CuratorLatch)),
+    structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`leader-lock/_c_<uuid>-latch-<seq>` ephemeral: the lowest number leads.",
     hands_off: Some(
         "It elects the leading Nimbus of Storm, which would not notice that its znode is deleted: there would be two leaders. Restart the leading \
@@ -80,7 +78,7 @@ pub(super) const STORM_LEADER_BY_NAME: Recipe = Recipe {
 /// leader writes its address into `connection_info`.
 pub(super) const FLINK_LEADER: Recipe = Recipe {
     names: &["flink.LeaderElection", "curator.LeaderLatch"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::CuratorLatch)),
+    structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`_c_<uuid>-latch-<seq>` ephemeral in Flink's `latch` or below `leaderlatch`: the lowest number leads.",
     hands_off: Some(
         "It elects a leader in Flink, which would not notice that its znode is deleted: there would be two leaders. Restart the leading process \
@@ -97,7 +95,7 @@ pub(super) const FLINK_LEADER: Recipe = Recipe {
 /// Druid's coordinator and overlord: a Curator `LeaderLatch` each.
 pub(super) const DRUID_LEADER: Recipe = Recipe {
     names: &["druid.LeaderSelector", "curator.LeaderLatch"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::CuratorLatch)),
+    structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`_c_<uuid>-latch-<seq>` ephemeral in `_COORDINATOR` or `_OVERLORD`: the lowest number leads.",
     hands_off: Some(
         "It elects a leader in Druid, which would not notice that its znode is deleted: there would be two leaders. Restart the leading process \
@@ -110,7 +108,7 @@ pub(super) const DRUID_LEADER: Recipe = Recipe {
 /// The masters of Spark's standalone mode: a Curator `LeaderLatch`.
 pub(super) const SPARK_LEADER: Recipe = Recipe {
     names: &["spark.LeaderElection", "curator.LeaderLatch"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::CuratorLatch)),
+    structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`spark/leader_election/_c_<uuid>-latch-<seq>` ephemeral: the lowest number leads.",
     hands_off: Some(
         "It elects the leading master of Spark, which would not notice that its znode is deleted: there would be two leaders. Restart the leading \
@@ -124,7 +122,7 @@ pub(super) const SPARK_LEADER: Recipe = Recipe {
 /// NiFi's cluster coordinator and primary node: a Curator `LeaderSelector` for each role.
 pub(super) const NIFI_LEADER: Recipe = Recipe {
     names: &["nifi.LeaderElection", "curator.LeaderSelector"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::CuratorLock)),
+    structure: Structure::election(MemberKind::CuratorLock),
     layout: "`leaders/<role>/_c_<uuid>-lock-<seq>` ephemeral below a directory of NiFi: the lowest number has the role.",
     hands_off: Some(
         "It elects a node for a role in NiFi, which would not notice that its znode is deleted: two nodes would have the role. Disconnect that \
@@ -140,7 +138,7 @@ pub(super) const NIFI_LEADER: Recipe = Recipe {
 /// BookKeeper 4.x, `AuditorElector`: `<ledgers>/underreplication/auditorelection`. The data is the bookie.
 pub(super) const BOOKKEEPER_AUDITOR: Recipe = Recipe {
     names: &["bookkeeper.AuditorElector"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::BookkeeperVote)),
+    structure: Structure::election(MemberKind::BookkeeperVote),
     layout: "`auditorelection/V_<seq>` ephemeral: the lowest number is the auditor.",
     hands_off: Some(
         "It elects the auditor of BookKeeper. It is not known how a bookie reacts if its vote is deleted. Restart its autorecovery instead.",
@@ -153,7 +151,7 @@ pub(super) const BOOKKEEPER_AUDITOR: Recipe = Recipe {
 /// shown as a group of workers.
 pub(super) const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
     names: &["bookkeeper.UnderreplicationLocks"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::LedgerLock)),
+    structure: Structure::group(MemberKind::LedgerLock),
     layout: "`underreplication/locks/urL<ledger>` ephemeral while a worker copies the ledger.",
     hands_off: Some(
         "Each znode marks a ledger that a worker of BookKeeper is copying. Without it, another worker would copy the same ledger. Use \
@@ -188,7 +186,7 @@ pub(super) const HELIX_CONTROLLER: Recipe = Recipe {
 
 pub(super) const HELIX_INSTANCES: Recipe = Recipe {
     names: &["helix.LiveInstances"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::Ephemeral)),
+    structure: Structure::group(MemberKind::Ephemeral),
     layout: "`LIVEINSTANCES/<instance>` ephemeral.",
     hands_off: Some(
         "If the znode of an instance is deleted, Helix considers the instance dead and moves its partitions. Disable the instance instead.",
@@ -199,7 +197,7 @@ pub(super) const HELIX_INSTANCES: Recipe = Recipe {
 
 pub(super) const DUBBO_REGISTRY: Recipe = Recipe {
     names: &["dubbo.Registry"],
-    structure: Lock(LockKind::Group, HolderRule::Group(MemberKind::Ephemeral)),
+    structure: Structure::group(MemberKind::Ephemeral),
     layout: "`dubbo/<interface>/providers/<URL>` and `consumers/<URL>` ephemeral.",
     hands_off: Some(
         "A service of Dubbo whose znode is deleted gets no more calls. Disable it in Dubbo's admin instead.",

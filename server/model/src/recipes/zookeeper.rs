@@ -2,16 +2,14 @@
 
 use zooscope_protocol::{Confidence, LockKind, QueueKind, ZnodePath};
 
-use super::Structure::{Lock, Queue};
 use super::release::ReleaseRule;
-use super::{QueueLayout, Recipe};
-use crate::holders::HolderRule;
+use super::{QueueLayout, Recipe, Structure};
 use crate::members::{Directory, MemberKind, Members, sequence};
 
 /// `WriteLock` in Java. A waiter asks whether its predecessor exists.
 pub(super) const WRITE_LOCK: Recipe = Recipe {
     names: &["zookeeper.WriteLock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::ApacheLock)),
+    structure: Structure::mutex(MemberKind::ApacheLock),
     layout: "`x-<session, decimal>-<seq>` ephemeral, data the bytes 12 34: the lowest number holds.",
     release: ReleaseRule {
         reaction: "The old holder is not notified: WriteLock still reports that it owns the lock (`isOwner`).",
@@ -26,7 +24,7 @@ pub(super) const WRITE_LOCK: Recipe = Recipe {
 /// expects a number in every name. Tutorials use the same names with rules of their own.
 pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
     names: &["zookeeper.LeaderElectionSupport", "zookeeper-docs.LeaderElection"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::ApacheCandidate)),
+    structure: Structure::election(MemberKind::ApacheCandidate),
     confidence: Confidence::Likely,
     layout: "`n_<seq>` ephemeral, data the host name: the lowest number leads.",
     release: ReleaseRule {
@@ -41,7 +39,7 @@ pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
 /// The lock in C (`zoo_lock.c`). A waiter asks whether its predecessor exists.
 pub(super) const C_LOCK: Recipe = Recipe {
     names: &["zookeeper-c.zoo_lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::NativeLock)),
+    structure: Structure::mutex(MemberKind::NativeLock),
     layout: "`x-<session, 16 hex digits>-<seq>` ephemeral: the lowest number holds.",
     release: ReleaseRule {
         reaction: "The old holder is not notified: `zkr_lock_lock` still reports that it owns the lock (`isowner`).",
@@ -61,7 +59,7 @@ pub(super) const QUEUE: Recipe = Recipe {
         "zookeeper-c.queue",
         "zookeeper-crate.queue",
     ],
-    structure: Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
+    structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::SimpleItem)),
     layout: "`qn-<seq>` persistent.",
     ..Recipe::DEFAULT
 };
@@ -69,7 +67,7 @@ pub(super) const QUEUE: Recipe = Recipe {
 /// The shared lock of the documentation.
 pub(super) const DOCUMENTED_SHARED_LOCK: Recipe = Recipe {
     names: &["zookeeper-docs.SharedLock"],
-    structure: Lock(LockKind::ReadWrite, HolderRule::read_write(MemberKind::SharedLock)),
+    structure: Structure::read_write(MemberKind::SharedLock),
     confidence: Confidence::Likely,
     layout: "Only `read-<seq>` and `write-<seq>`, ephemeral, in one queue.",
     matches: |directory| directory.all_are(MemberKind::SharedLock),
@@ -83,7 +81,7 @@ pub(super) const DOCUMENTED_SHARED_LOCK: Recipe = Recipe {
 /// its predecessor (see `lock_candidates`), or the names must contain a word for a lock or an election and none for members.
 pub(super) const DOCUMENTED_LOCK: Recipe = Recipe {
     names: &["zookeeper-docs.Lock"],
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::Sequential)),
+    structure: Structure::mutex(MemberKind::Sequential),
     confidence: Confidence::Likely,
     layout: "Only `<anything><seq>`, ephemeral. A name contains a word for a lock, or each child watches its predecessor: the lowest \
              number holds.",
@@ -93,7 +91,7 @@ pub(super) const DOCUMENTED_LOCK: Recipe = Recipe {
 
 pub(super) const DOCUMENTED_ELECTION: Recipe = Recipe {
     names: &["zookeeper-docs.LeaderElection"],
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::Sequential)),
+    structure: Structure::election(MemberKind::Sequential),
     layout: "Only `<anything><seq>`, ephemeral. A name contains a word for an election: the lowest number leads.",
     matches: |directory| kind_of_unknown(directory, MemberKind::Sequential) == Some(LockKind::Election),
     ..DOCUMENTED_LOCK
@@ -101,13 +99,13 @@ pub(super) const DOCUMENTED_ELECTION: Recipe = Recipe {
 
 /// As [`DOCUMENTED_LOCK`], with names that are only a number.
 pub(super) const DOCUMENTED_LOCK_OF_NUMBERS: Recipe = Recipe {
-    structure: Lock(LockKind::Mutex, HolderRule::first(MemberKind::BareLock)),
+    structure: Structure::mutex(MemberKind::BareLock),
     matches: |directory| kind_of_unknown(directory, MemberKind::BareLock) == Some(LockKind::Mutex),
     ..DOCUMENTED_LOCK
 };
 
 pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
-    structure: Lock(LockKind::Election, HolderRule::leader(MemberKind::BareLock)),
+    structure: Structure::election(MemberKind::BareLock),
     matches: |directory| kind_of_unknown(directory, MemberKind::BareLock) == Some(LockKind::Election),
     ..DOCUMENTED_ELECTION
 };
