@@ -1,6 +1,6 @@
 //! Contenders of a lock that block each other or outlive their client.
 
-use zooscope_protocol::{Finding, LockMode, Member, SessionId, Severity};
+use zooscope_protocol::{Finding, Member, SessionId, Severity};
 
 use super::foreign::foreign_child;
 use super::lock_finding;
@@ -35,8 +35,8 @@ fn self_wait(directory: &Directory<'_>, rule: &HolderRule, members: &Members) ->
         let member = |name: &str| rule.member(directory, &directory.path.child(name).ok()?);
         let own = members.owned_by(session).take(MAX_SCANNED);
         let waiter = own.filter_map(|position| member(&position.name)).find(|own| own.waits_for.is_some())?;
-        let (kind, severity, sentence) = describe_self_wait(directory, rule, session, &holder, &waiter);
-        Some(lock_finding(directory.path, kind, severity, sentence, vec![holder.path, waiter.path]))
+        let (code, severity, sentence) = describe_self_wait(directory, rule, session, &holder, &waiter);
+        Some(lock_finding(directory.path, code, severity, sentence, vec![holder.path, waiter.path]))
     })
 }
 
@@ -56,14 +56,6 @@ fn describe_self_wait(
             holder.name
         );
         return ("leaked_contender", Severity::Critical, sentence);
-    }
-    let is_downgrade = waiter.mode == LockMode::Read && holder.mode == LockMode::Write;
-    if kind == Some(MemberKind::CuratorReadWrite) && is_downgrade {
-        let sentence = format!(
-            "Session {session} holds this lock for writing, and has also queued {name} for reading. Before Curator 5.5, the thread that \
-             writes may hold both. In any other case, the reader waits. The console cannot tell which applies."
-        );
-        return ("self_wait", Severity::Info, sentence);
     }
     // If another session's contender is between the two, the sessions wait for each other, and only another thread can release the lock.
     let between = waiter.waits_for.as_ref().and_then(|path| rule.member(directory, path));

@@ -49,7 +49,7 @@ pub(super) const MIXED_LOCK: Recipe = Recipe {
 /// `InterProcessReadWriteLock`. A reader watches the *lowest* writer, a writer its predecessor.
 ///
 /// The thread of the holding writer may also read. From 5.5 its reader has the writer's own number. Before, it had the next one, like the
-/// reader of another thread, which waits. So only a reader with the writer's number certainly holds.
+/// reader of another thread, which waits. The two look the same, so all readers of the writer's session count as holders.
 pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     names: &["curator.InterProcessReadWriteLock"],
     structure: Structure::Lock(
