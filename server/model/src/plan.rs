@@ -35,9 +35,10 @@ mod set_acl;
 mod subtree;
 mod znodes;
 
+pub use batch::plan_tree_part;
 pub(crate) use cure::cures;
 pub use holder::unchecked_locks;
-pub use restore::Restoration;
+pub use restore::{Restoration, plan_restore};
 pub use returning_item::{is_item_away, is_item_free};
 pub use set_acl::acl_tree;
 pub use subtree::{CheckedTree, TreeLimit, deletable_tree};
@@ -59,13 +60,13 @@ pub struct SavedZnode {
 }
 
 pub fn plan(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
-    Ok(draft(state, cluster, action, TakenPolicy::Refuse)?.finish(cluster, action))
+    Ok(draft(state, action, TakenPolicy::Refuse)?.finish(cluster, action))
 }
 
 /// Plans an action that may wait. If its item keeps coming back, the action applies to the item's znode at the time of the execution.
 pub fn plan_following(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
     let Some(following) = returning_item::follow(state, action)? else { return plan(state, cluster, action) };
-    let mut draft = draft(state, cluster, &following.action, TakenPolicy::Wait)?;
+    let mut draft = draft(state, &following.action, TakenPolicy::Wait)?;
     draft.effects.push(PlanMessage::new(
         "when_free",
         "This item keeps coming back. The action waits until no consumer has the item, for at most 15 seconds.",
@@ -80,24 +81,7 @@ pub fn plan_following(state: &ClusterState, cluster: &str, action: &Action) -> R
     Ok(draft.finish_following(cluster, action))
 }
 
-/// Plans to undo an action, with the znodes that were saved before it.
-pub fn plan_restore(
-    state: &ClusterState,
-    cluster: &str,
-    action: &Action,
-    restoration: Restoration,
-    saved: &[SavedZnode],
-) -> Result<Plan, Refusal> {
-    Ok(restore::restore(state, restoration, saved)?.finish(cluster, action))
-}
-
-/// Plans a part of the change of a large subtree, which [`deletable_tree`] or [`acl_tree`] has checked. The action is a batch of deletions, in
-/// which children come before their parents, or of new ACLs.
-pub fn plan_tree_part(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
-    Ok(batch::tree_part(state, action)?.finish(cluster, action))
-}
-
-fn draft(state: &ClusterState, cluster: &str, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
+fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
     match action {
         Action::Release(target) => release::release(state, target),
         Action::Revoke(target) => revoke::revoke(state, target),
@@ -115,7 +99,7 @@ fn draft(state: &ClusterState, cluster: &str, action: &Action, taken: TakenPolic
         Action::SetAcl(action) => set_acl::set_acl(state, action),
         // The saved znodes are not part of the state, see `plan_restore`.
         Action::Restore(_) => Err(nothing_kept()),
-        Action::Batch(batch) => batch::batch(state, cluster, &batch.actions),
+        Action::Batch(batch) => batch::batch(state, &batch.actions),
     }
 }
 
@@ -163,6 +147,11 @@ impl Draft {
         Self { subject, confirm, ..Self::default() }
     }
 
+    /// A draft that is confirmed with the name of its subject.
+    fn for_znode(path: &ZnodePath) -> Self {
+        Self::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+    }
+
     fn finish_following(self, cluster: &str, action: &Action) -> Plan {
         let guards = self.guards.iter().map(|guard| guard.code.as_str()).collect();
         let digest = digest(&ItemDigestInput { cluster, action, subject: &self.subject, guards });
@@ -174,18 +163,9 @@ impl Draft {
 
     fn finish(self, cluster: &str, action: &Action) -> Plan {
         let digest = digest(&DigestInput { cluster, action, draft: &self });
-        Plan {
-            digest,
-            action: action.clone(),
-            subject: self.subject,
-            steps: self.steps,
-            guards: self.guards,
-            warnings: self.warnings,
-            effects: self.effects,
-            confirm: self.confirm,
-            identities: self.identities,
-            excluded: self.excluded,
-        }
+        let Self { subject, steps, guards, warnings, effects, confirm, identities, excluded } = self;
+        let action = action.clone();
+        Plan { digest, action, subject, steps, guards, warnings, effects, confirm, identities, excluded }
     }
 }
 
@@ -227,16 +207,9 @@ pub(crate) fn target(path: ZnodePath, znode: &Znode) -> Target {
     Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }
 }
 
-fn expected_znode(path: &ZnodePath, znode: &Znode, identity: Option<String>) -> ExpectedZnode {
-    let stat = znode.stat();
-    ExpectedZnode {
-        path: path.clone(),
-        czxid: stat.czxid,
-        version: stat.version,
-        session: stat.owner(),
-        created: stat.ctime,
-        identity,
-    }
+fn expected_znode(path: &ZnodePath, znode: &Znode) -> ExpectedZnode {
+    let Target { path, czxid, version, session } = target(path.clone(), znode);
+    ExpectedZnode { path, czxid, version, session, created: znode.stat().ctime, identity: None }
 }
 
 /// The guards of every plan for one znode.

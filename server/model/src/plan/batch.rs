@@ -3,28 +3,30 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::action::{Batch, Confirmation, QueueEnd};
-use zooscope_protocol::{Action, PlanMessage, Refusal, Step, ZnodePath};
+use zooscope_protocol::{Action, Plan, PlanMessage, Refusal, Step, ZnodePath};
 
 use super::items::TakenPolicy;
 use super::{Draft, bad_request, draft, set_acl, subtree};
 use crate::state::ClusterState;
 
-pub(super) fn batch(state: &ClusterState, cluster: &str, actions: &[Action]) -> Result<Draft, Refusal> {
+pub(super) fn batch(state: &ClusterState, actions: &[Action]) -> Result<Draft, Refusal> {
     if actions.len() > Batch::MAX_ACTIONS {
         return Err(bad_request(format!("`actions` can have at most {} entries", Batch::MAX_ACTIONS)));
     }
     actions.iter().try_for_each(check_action)?;
-    combine(actions, |action| draft(state, cluster, action, TakenPolicy::Refuse))
+    combine(actions, |action| draft(state, action, TakenPolicy::Refuse))
 }
 
-/// A part of the change of a subtree.
-pub(super) fn tree_part(state: &ClusterState, action: &Action) -> Result<Draft, Refusal> {
+/// Plans a part of the change of a large subtree, which `deletable_tree` or `acl_tree` has checked. The action is a batch of deletions, in
+/// which children come before their parents, or of new ACLs.
+pub fn plan_tree_part(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
     let Action::Batch(batch) = action else { return Err(bad_request("a subtree is changed in batches")) };
-    combine(&batch.actions, |action| match action {
+    let draft = combine(&batch.actions, |action| match action {
         Action::Delete(target) => subtree::delete_part(state, target),
         Action::SetAcl(action) => set_acl::set_acl_part(state, action),
         _ => Err(bad_request("only `delete` and `set_acl` change a subtree")),
-    })
+    })?;
+    Ok(draft.finish(cluster, action))
 }
 
 fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>) -> Result<Draft, Refusal> {
@@ -36,10 +38,8 @@ fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>)
         true => "Each znode has the listed czxid, owner and data version.",
         false => "Each znode has the listed czxid and ACL version.",
     };
-    let mut draft = Draft {
-        guards: vec![PlanMessage::new("each_as_seen", guard)],
-        ..Draft::new(ZnodePath::root(), confirm)
-    };
+    let mut draft = Draft::new(ZnodePath::root(), confirm);
+    draft.guards.push(PlanMessage::new("each_as_seen", guard));
     let mut known = BTreeSet::new();
     for action in actions {
         if action.name() != first.name() {
@@ -53,7 +53,7 @@ fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>)
             draft.subject = plan.subject.clone();
         }
         while !plan.subject.is_within(&draft.subject) {
-            draft.subject = draft.subject.parent().unwrap_or_else(ZnodePath::root);
+            draft.subject = draft.subject.parent().unwrap_or_default();
         }
         for step in plan.steps {
             let is_known = matches!(step, Step::CreateDirectory { .. }) && draft.steps.contains(&step);

@@ -102,7 +102,7 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
         )
     })?;
     check_origin(state, origin)?;
-    let directory = origin.prefix.parent().unwrap_or_else(ZnodePath::root);
+    let directory = origin.prefix.parent().unwrap_or_default();
     let mut draft = item.draft(target)?;
     draft.steps.extend([
         Step::Delete { path: origin_path.clone(), version: origin_znode.stat().version },
@@ -115,7 +115,7 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     draft.warnings.push(PlanMessage::new("handled_again", sentence));
     let sentence = format!("The item goes to the tail of `{directory}`, with a new number.");
     draft.effects = vec![PlanMessage::new("goes_to_tail", sentence), same_content(item.item.size)];
-    draft.identities.push(expected_znode(&origin_path, origin_znode, None));
+    draft.identities.push(expected_znode(&origin_path, origin_znode));
     Ok(draft)
 }
 

@@ -23,7 +23,7 @@ pub(super) fn delete(state: &ClusterState, target: &Target, taken: TakenPolicy) 
     // Only dead letters can have a child.
     if item.znode.child_count() > 0 {
         let (path, origin) = origin_znode(&item)?;
-        draft.identities.push(expected_znode(&path, origin, None));
+        draft.identities.push(expected_znode(&path, origin));
         draft.steps.push(Step::Delete { path, version: origin.stat().version });
     }
     draft.steps.push(Step::Delete { path: target.path.clone(), version: target.version });

@@ -83,16 +83,15 @@ impl SessionHoldings<'_> {
         for (_, holder) in &self.releasable {
             by_lock.entry(&holder.lock_path).or_default().push(holder);
         }
-        let subject = by_lock.keys().next().map_or_else(ZnodePath::root, |path| (*path).clone());
+        let subject = by_lock.keys().next().map(|path| (*path).clone()).unwrap_or_default();
         let mut all_effects = Vec::new();
         for (path, holders) in by_lock.iter().take(MAX_DESCRIBED) {
             let released: Vec<Member> = holders.iter().map(|holder| holder.member.clone()).collect();
-            let effects = effects(state, path, holders[0].lock, &released).into_iter();
-            all_effects.extend(
-                effects.filter(|effect| effect.code != "session_lives").map(|effect| {
-                    PlanMessage::new(&effect.code, format!("At `{path}`: {}", effect.sentence))
-                }),
-            );
+            for PlanMessage { code, sentence } in effects(state, path, holders[0].lock, &released) {
+                if code != "session_lives" {
+                    all_effects.push(PlanMessage { code, sentence: format!("At `{path}`: {sentence}") });
+                }
+            }
         }
         if by_lock.len() > MAX_DESCRIBED {
             let others = by_lock.len() - MAX_DESCRIBED;

@@ -78,10 +78,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         guards,
         warnings: warnings(&item, action, is_disconnected),
         effects: vec![PlanMessage::new(code, effect), same_content(item.item.size)],
-        identities: vec![
-            expected_znode(&target.path, item.znode, None),
-            expected_znode(&mark, mark_znode, None),
-        ],
+        identities: vec![expected_znode(&target.path, item.znode), expected_znode(&mark, mark_znode)],
         ..Draft::new(item.queue_path, confirm)
     })
 }

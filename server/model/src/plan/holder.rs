@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::action::{Confirmation, ExpectedZnode};
 use zooscope_protocol::{
-    Action, Confidence, LockKind, Member, MemberState, PlanMessage, Refusal, RefusalCode, Step, Timestamp,
-    ZnodePath,
+    Action, Confidence, LockKind, Member, MemberState, PlanMessage, Refusal, RefusalCode, Step, Target,
+    Timestamp, ZnodePath,
 };
 
-use super::{Draft, expected_znode, identity_guards, not_allowed, target};
+use super::{Draft, expected_znode, identity_guards, not_allowed};
 use crate::directory_findings::blocking_child;
 use crate::holders::describe_member;
 use crate::members::INNER_LOCK_SUFFIX;
@@ -134,14 +134,15 @@ impl<'a> LockMember<'a> {
     pub(super) fn draft(&self) -> Draft {
         let name = if self.lock_path.is_root() { "/" } else { self.lock_path.name() };
         Draft {
-            guards: identity_guards(&target(self.member.path.clone(), self.znode)),
+            guards: identity_guards(&Target::from(&self.member)),
             identities: vec![self.expected_znode()],
             ..Draft::new(self.lock_path.clone(), Confirmation::by_name("the name of the lock", name))
         }
     }
 
     pub(super) fn expected_znode(&self) -> ExpectedZnode {
-        expected_znode(&self.member.path, self.znode, self.member.identity.clone())
+        let identity = self.member.identity.clone();
+        ExpectedZnode { identity, ..expected_znode(&self.member.path, self.znode) }
     }
 
     pub(super) fn delete_steps(&self, state: &ClusterState) -> Result<Vec<Step>, Refusal> {
@@ -151,13 +152,10 @@ impl<'a> LockMember<'a> {
             IdentityPin::UniqueName => vec![delete],
             IdentityPin::Touch => vec![Step::Touch { path, version }, delete],
             IdentityPin::Parent => {
-                let parent = path
-                    .parent()
-                    .and_then(|path| Some(Step::Pin { czxid: state.tree.get(&path)?.stat().czxid, path }));
-                vec![
-                    parent.ok_or_else(|| not_allowed("the znode has no parent that could be pinned"))?,
-                    delete,
-                ]
+                let parent = path.parent().and_then(|path| Some((state.tree.get(&path)?.stat().czxid, path)));
+                let (czxid, path) =
+                    parent.ok_or_else(|| not_allowed("the znode has no parent that could be pinned"))?;
+                vec![Step::Pin { path, czxid }, delete]
             }
             IdentityPin::Never => {
                 return Err(not_allowed("it is not known how a holder of this recipe reacts"));

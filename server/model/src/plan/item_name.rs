@@ -1,11 +1,11 @@
 //! The names of new items, by which their consumers order them.
 
-use zooscope_protocol::action::Due;
+use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Item, PlanMessage, QueueKind, Refusal, Timestamp, ZnodePath};
 
 use super::items::{QueuedItem, not_item};
 use super::{bad_request, not_allowed};
-use crate::members::{DELAY_QUEUE_TIMES, MemberKind, sequence};
+use crate::members::{DELAY_QUEUE_TIMES, MemberKind};
 use crate::recipes::DetectedQueue;
 
 pub(super) enum NewName {
@@ -15,11 +15,8 @@ pub(super) enum NewName {
     Free(ZnodePath),
 }
 
-pub(super) fn new_item_prefix(
-    queue: &DetectedQueue,
-    (priority, due, id): (Option<i32>, Option<Due>, Option<&str>),
-    now: Timestamp,
-) -> Result<String, Refusal> {
+pub(super) fn new_item_prefix(queue: &DetectedQueue, put: &Put, now: Timestamp) -> Result<String, Refusal> {
+    let (priority, due, id) = (put.priority, put.not_before, put.id.as_deref());
     check_options(queue, priority.is_some(), due.is_some())?;
     if id.is_some() && queue.kind != QueueKind::Id {
         return Err(not_allowed("the items of this queue have no ids; omit `id`"));
@@ -74,7 +71,8 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMe
     if item.queue.kind == QueueKind::Delay {
         return earlier_time(item, &first);
     }
-    let is_comparable = item.queue.kind == QueueKind::Id || has_prefix(item, &first, prefix);
+    let is_comparable =
+        item.queue.kind == QueueKind::Id || item.queue.item_prefix(&first.name) == Some(prefix);
     if let Some(number) = first.sequence.filter(|number| is_comparable && *number > 0) {
         let path = item.sibling_path(&format!("{prefix}{:010}", number - 1))?;
         return Ok((NewName::Free(path), None));
@@ -97,14 +95,6 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMe
         first.name
     );
     Ok((NewName::Numbered(item.sibling_path(&name)?), Some(PlanMessage::new("priority_changes", sentence))))
-}
-
-/// Whether the first item has this prefix and a number.
-fn has_prefix(item: &QueuedItem<'_>, first: &Item, prefix: &str) -> bool {
-    match &item.queue.recipe.declared {
-        None => sequence::split(&first.name).is_some_and(|(other, _)| other == prefix),
-        Some(declared) => declared.prefix(&first.name) == Some(prefix),
-    }
 }
 
 /// The name with the latest time before that of the first item of a delay queue.

@@ -6,7 +6,6 @@ use zooscope_protocol::{
 };
 
 use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed};
-use crate::members::sequence;
 use crate::queue_items::QueueItems;
 use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;
@@ -54,7 +53,7 @@ impl<'a> QueuedItem<'a> {
             steps: self.try_lock_step(&self.item.name)?.into_iter().collect(),
             guards,
             warnings: self.in_flight_warnings(),
-            identities: vec![expected_znode(&target.path, self.znode, None)],
+            identities: vec![expected_znode(&target.path, self.znode)],
             ..Draft::new(self.queue_path.clone(), Confirmation::by_name("the item's name", &self.item.name))
         })
     }
@@ -98,17 +97,13 @@ impl<'a> QueuedItem<'a> {
 
     /// The item's name without its number.
     pub(super) fn name_prefix(&self) -> Result<&str, Refusal> {
-        match &self.queue.recipe.declared {
-            None => sequence::split(&self.item.name)
-                .map(|(prefix, _)| prefix)
-                .ok_or_else(|| not_item(&self.item.path)),
-            Some(declared) => declared.prefix(&self.item.name).ok_or_else(|| {
-                not_allowed(
-                    "the console cannot give the item a new number, because its name does not end with one, or the group `sequence` is \
-                     missing in `members` of the declared recipe",
-                )
-            }),
-        }
+        self.queue.item_prefix(&self.item.name).ok_or_else(|| match self.queue.recipe.declared {
+            None => not_item(&self.item.path),
+            Some(_) => not_allowed(
+                "the console cannot give the item a new number, because its name does not end with one, or the group `sequence` is \
+                 missing in `members` of the declared recipe",
+            ),
+        })
     }
 
     pub(super) fn sibling_path(&self, name: &str) -> Result<ZnodePath, Refusal> {

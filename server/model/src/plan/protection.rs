@@ -25,10 +25,10 @@ struct Owner<'a> {
     is_member: bool,
 }
 
-/// Checks that the data of a znode may be replaced, or that it may be deleted. May return a warning for the operator.
-pub(super) fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Option<PlanMessage>, Refusal> {
+/// Checks that the data of a znode may be replaced, or that it may be deleted. Returns warnings for the operator.
+pub(super) fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Vec<PlanMessage>, Refusal> {
     check_reserved(znode)?;
-    let Some(owner) = owner(state, znode) else { return Ok(None) };
+    let Some(owner) = owner(state, znode) else { return Ok(Vec::new()) };
     if owner.is_member && owner.hands_off().is_none() {
         let kind = owner.subject.kind();
         let advice = match kind {
@@ -39,15 +39,12 @@ pub(super) fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Op
         let path = &owner.path;
         return Err(not_allowed(format!("`{znode}` belongs to the {kind} `{path}`; {advice} instead")));
     }
-    Ok(Some(owner.warning()))
+    Ok(vec![owner.warning()])
 }
 
 /// Checks that an action may create a child of this znode.
-pub(super) fn check_new_child(
-    state: &ClusterState,
-    parent: &ZnodePath,
-) -> Result<Option<PlanMessage>, Refusal> {
-    let Some(owner) = owner(state, parent) else { return Ok(None) };
+pub(super) fn check_new_child(state: &ClusterState, parent: &ZnodePath) -> Result<Vec<PlanMessage>, Refusal> {
+    let Some(owner) = owner(state, parent) else { return Ok(Vec::new()) };
     if owner.subject.is_certain() && owner.hands_off().is_none() {
         let (kind, path) = (owner.subject.kind(), &owner.path);
         let advice = if kind == "queue" { "use the action `put`" } else { "create it elsewhere" };
@@ -55,7 +52,7 @@ pub(super) fn check_new_child(
             "a new znode in the {kind} `{path}` could disturb its clients; {advice}"
         )));
     }
-    Ok(Some(owner.warning()))
+    Ok(vec![owner.warning()])
 }
 
 /// Refuses the znodes of ZooKeeper and of this console.

@@ -6,6 +6,7 @@ use zooscope_protocol::{Bytes, Item, PlanMessage, QueueKind, Refusal, RefusalCod
 use super::items::check_allowed;
 use super::{Draft, bad_request, item_name};
 use crate::members::MemberKind;
+use crate::saturating_u32;
 use crate::state::ClusterState;
 
 pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
@@ -28,11 +29,8 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
         }
         _ => {}
     }
-    let options = (put.priority, put.not_before, put.id.as_deref());
-    let prefix = match queue.items.child(&item_name::new_item_prefix(queue, options, state.at)?) {
-        Ok(prefix) => prefix,
-        Err(error) => return Err(bad_request(format!("`id`: {error}"))),
-    };
+    let prefix = item_name::new_item_prefix(queue, put, state.at)?;
+    let prefix = queue.items.child(&prefix).map_err(|error| bad_request(format!("`id`: {error}")))?;
     let (data, framing) = if queue.item_kind == MemberKind::CuratorItem {
         (framed(&put.data.0), ", including Curator's framing")
     } else {
@@ -61,6 +59,6 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
 
 /// The data of one item as Curator's `ItemSerializer` (5.7) writes it.
 fn framed(data: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
+    let length = saturating_u32(data.len());
     [&Item::CURATOR_FRAME[..], &[1], &length.to_be_bytes(), data, &[2]].concat()
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::action::Confirmation;
-use zooscope_protocol::{Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath};
+use zooscope_protocol::{Action, Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::items::{check_allowed, queue_with_items};
 use super::protection::check_change;
@@ -35,20 +35,24 @@ impl Restoration {
     }
 }
 
-pub(super) fn restore(
+/// Plans to undo an action, with the znodes that were saved before it.
+pub fn plan_restore(
     state: &ClusterState,
+    cluster: &str,
+    action: &Action,
     restoration: Restoration,
     saved: &[SavedZnode],
-) -> Result<Draft, Refusal> {
+) -> Result<Plan, Refusal> {
     let mut saved: Vec<&SavedZnode> = saved.iter().collect();
     // Parents come first.
     saved.sort_by(|a, b| a.path.cmp(&b.path));
     let first = saved.first().ok_or_else(nothing_kept)?;
-    match restoration {
+    let draft = match restoration {
         Restoration::SetData => set_data(state, first),
-        Restoration::SetAcl => set_acl::restore(state, &saved),
+        Restoration::SetAcl => set_acl::restore(state, first, &saved),
         Restoration::Recreate => recreate(state, first, &saved),
-    }
+    };
+    Ok(draft?.finish(cluster, action))
 }
 
 fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> {
@@ -70,16 +74,16 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
             size: *size,
         }],
         guards: identity_guards(&target(path.clone(), znode)),
-        warnings: check_change(state, path)?.into_iter().collect(),
+        warnings: check_change(state, path)?,
         effects: vec![PlanMessage::new("is_replaced", replaced)],
-        identities: vec![expected_znode(path, znode, None)],
-        ..Draft::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+        identities: vec![expected_znode(path, znode)],
+        ..Draft::for_znode(path)
     })
 }
 
 fn recreate(state: &ClusterState, first: &SavedZnode, deleted: &[&SavedZnode]) -> Result<Draft, Refusal> {
     let (mut steps, mut restored) = (Vec::new(), BTreeSet::new());
-    let mut subject = first.path.parent().unwrap_or_else(ZnodePath::root);
+    let mut subject = first.path.parent().unwrap_or_default();
     let mut warnings: Vec<PlanMessage> = Vec::new();
     for znode in deleted {
         if state.tree.get(&znode.path).is_some() {
@@ -87,7 +91,7 @@ fn recreate(state: &ClusterState, first: &SavedZnode, deleted: &[&SavedZnode]) -
                 format!("`{}` exists, so the deleted znode cannot be restored with its name", znode.path);
             return Err(Refusal::new(RefusalCode::Exists, detail));
         }
-        let parent = znode.path.parent().unwrap_or_else(ZnodePath::root);
+        let parent = znode.path.parent().unwrap_or_default();
         if !restored.contains(&parent) {
             if state.tree.get(&parent).is_none() {
                 return Err(not_allowed(format!(
@@ -136,8 +140,8 @@ fn queue_of_deleted<'a>(
     state: &'a ClusterState,
     directory: &ZnodePath,
 ) -> Result<Option<(ZnodePath, &'a DetectedQueue)>, Refusal> {
-    let lock = [Some(directory.clone()), directory.parent()].into_iter().flatten();
-    if let Some(path) = lock.into_iter().find(|path| state.lock(path).is_some()) {
+    let candidates = [Some(directory.clone()), directory.parent()];
+    if let Some(path) = candidates.into_iter().flatten().find(|path| state.lock(path).is_some()) {
         return Err(not_allowed(format!(
             "it was a contender of the lock `{path}`. Another client may hold the lock now, so restoring this znode could result in two \
              holders. Let its program queue again"

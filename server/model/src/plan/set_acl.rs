@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use zooscope_protocol::action::{Confirmation, ExcludedZnode, SetAcl};
+use zooscope_protocol::action::{ExcludedZnode, SetAcl};
 use zooscope_protocol::{AclEntry, PlanMessage, Refusal, RefusalCode, Step, Target};
 
 use super::protection::check_change;
 use super::subtree::{CheckedTree, recipe_warnings};
-use super::{
-    Draft, SavedZnode, bad_request, current_znode, expected_znode, identity_guards, not_allowed, nothing_kept,
-};
+use super::{Draft, SavedZnode, bad_request, current_znode, expected_znode, identity_guards, not_allowed};
 use crate::state::ClusterState;
 
 const READ: u32 = 1;
@@ -30,7 +28,7 @@ pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Re
     }
     let draft = set_acl_part(state, action)?;
     current_znode(state, target)?;
-    let mut warnings: Vec<PlanMessage> = check_change(state, &target.path)?.into_iter().collect();
+    let mut warnings = check_change(state, &target.path)?;
     warnings.extend(access_warning(acl));
     let mut guards = identity_guards(target);
     guards.push(PlanMessage::new("same_acl_version", format!("Its ACL version is {acl_version}.")));
@@ -46,8 +44,8 @@ pub(super) fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draf
     })?;
     Ok(Draft {
         steps: vec![Step::SetAcl { path: path.clone(), acl_version: *acl_version, acl: acl.clone() }],
-        identities: vec![expected_znode(path, znode, None)],
-        ..Draft::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+        identities: vec![expected_znode(path, znode)],
+        ..Draft::for_znode(path)
     })
 }
 
@@ -64,7 +62,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
         )));
     }
     let root = current_znode(state, target)?;
-    let mut warnings: Vec<PlanMessage> = check_change(state, path)?.into_iter().collect();
+    let mut warnings = check_change(state, path)?;
     if root.descendants() >= SetAcl::MAX_ZNODES as u64 {
         let detail = format!(
             "`{path}` has more than {} znodes; replace the ACLs of smaller subtrees",
@@ -89,8 +87,11 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
 
 /// Writes old ACLs back. The execution skips those that have changed again, because their versions differ. As for deleted znodes, locks and
 /// other systems do not prevent this.
-pub(super) fn restore(state: &ClusterState, saved: &[&SavedZnode]) -> Result<Draft, Refusal> {
-    let first = saved.first().ok_or_else(nothing_kept)?;
+pub(super) fn restore(
+    state: &ClusterState,
+    first: &SavedZnode,
+    saved: &[&SavedZnode],
+) -> Result<Draft, Refusal> {
     let mut draft = Draft {
         guards: vec![PlanMessage::new("same_acl_version", "No ACL has changed since this action.")],
         warnings: saved.iter().find_map(|znode| access_warning(&znode.acl)).into_iter().collect(),
@@ -101,7 +102,7 @@ pub(super) fn restore(state: &ClusterState, saved: &[&SavedZnode]) -> Result<Dra
                 vec![PlanMessage::new("is_restored", sentence)]
             }
         },
-        ..Draft::new(first.path.clone(), Confirmation::by_name("the name of the znode", first.path.name()))
+        ..Draft::for_znode(&first.path)
     };
     for SavedZnode { path, czxid, version, acl_version, acl, .. } in saved {
         let target = Target { path: path.clone(), czxid: *czxid, version: *version, session: None };

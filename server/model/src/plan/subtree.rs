@@ -60,8 +60,8 @@ pub(super) fn delete_part(state: &ClusterState, target: &Target) -> Result<Draft
     let znode = current_znode(state, target)?;
     Ok(Draft {
         steps: vec![Step::Delete { path: target.path.clone(), version: target.version }],
-        identities: vec![expected_znode(&target.path, znode, None)],
-        ..Draft::new(target.path.clone(), Confirmation::by_name("", ""))
+        identities: vec![expected_znode(&target.path, znode)],
+        ..Draft::for_znode(&target.path)
     })
 }
 
@@ -90,7 +90,7 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
         guards,
         warnings,
         effects,
-        identities: znodes.iter().map(|(path, znode)| expected_znode(path, znode, None)).collect(),
+        identities: znodes.iter().map(|(path, znode)| expected_znode(path, znode)).collect(),
         ..Draft::new(target.path.clone(), confirm)
     })
 }
@@ -102,7 +102,7 @@ pub fn deletable_tree<'a>(
     limit: TreeLimit,
 ) -> Result<CheckedTree<'a>, Refusal> {
     let root = current_znode(state, target)?;
-    let mut warnings: Vec<PlanMessage> = check_change(state, &target.path)?.into_iter().collect();
+    let mut warnings = check_change(state, &target.path)?;
     let too_large = || {
         let (znodes, kib) = (limit.znodes, limit.bytes / 1024);
         let detail = format!("`{}` has more than {znodes} znodes or {kib} KiB of data", target.path);
@@ -206,7 +206,7 @@ fn ephemerals_warning(owners: &BTreeMap<SessionId, usize>) -> Option<PlanMessage
 
 /// The first few names, and how many more there are.
 fn list(names: &[String], max: usize) -> String {
-    let listed = names.iter().take(max).cloned().collect::<Vec<_>>().join(", ");
+    let listed = names[..names.len().min(max)].join(", ");
     match names.len().saturating_sub(max) {
         0 => listed,
         more => format!("{listed} and {more} more"),

@@ -2,11 +2,12 @@
 
 use serde::de::IgnoredAny;
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::action::{Confirmation, Create, CreateMode, SetData};
-use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step, ZnodePath};
+use zooscope_protocol::action::{Create, CreateMode, SetData};
+use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step};
 
 use super::protection::{check_change, check_new_child, check_reserved};
 use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect};
+use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Tree;
 
@@ -15,7 +16,7 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
     let path = &target.path;
     check_size(data)?;
     let znode = current_znode(state, target)?;
-    let mut warnings: Vec<PlanMessage> = check_change(state, path)?.into_iter().collect();
+    let mut warnings = check_change(state, path)?;
     // The mirror truncates long data. For such data the executor does this check.
     if znode.data() == data && znode.has_whole_data() {
         return Err(Refusal::new(RefusalCode::SameData, format!("`{path}` already has this data")));
@@ -35,13 +36,13 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
             path: path.clone(),
             version: target.version,
             sha256: hex::encode(Sha256::digest(data)),
-            size: u32::try_from(data.len()).unwrap_or(u32::MAX),
+            size: saturating_u32(data.len()),
         }],
         guards: identity_guards(target),
         warnings,
         effects,
-        identities: vec![expected_znode(path, znode, None)],
-        ..Draft::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+        identities: vec![expected_znode(path, znode)],
+        ..Draft::for_znode(path)
     })
 }
 
@@ -57,13 +58,13 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
         return Err(Refusal::new(RefusalCode::Exists, format!("`{path}` already exists")));
     }
     let missing = state.tree.missing_ancestors(path);
-    let parent = missing.first().unwrap_or(path).parent().unwrap_or_else(ZnodePath::root);
+    let parent = missing.first().unwrap_or(path).parent().unwrap_or_default();
     if let Some(session) = state.tree.get(&parent).and_then(|parent| parent.stat().owner()) {
         let detail =
             format!("`{parent}` is an ephemeral znode of session {session}, which cannot have children");
         return Err(not_allowed(detail));
     }
-    let mut warnings: Vec<PlanMessage> = check_new_child(state, &parent)?.into_iter().collect();
+    let mut warnings = check_new_child(state, &parent)?;
     let mut effects = vec![PlanMessage::new(
         "is_created",
         format!("A znode with {} bytes of data and the ACL of `{parent}` is created.", data.0.len()),
@@ -93,7 +94,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
         guards: if is_sequential { Vec::new() } else { vec![guard] },
         warnings,
         effects,
-        ..Draft::new(path.clone(), Confirmation::by_name("the name of the znode", path.name()))
+        ..Draft::for_znode(path)
     })
 }
 

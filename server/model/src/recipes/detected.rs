@@ -10,7 +10,7 @@ use zooscope_protocol::{
 use super::{QueueLayout, Recipe, ReleaseRule, names_of};
 use crate::directory_findings;
 use crate::holders::{HolderRule, LockCounts};
-use crate::members::{DeclaredRecipe, Directory, MemberKind, Members, TASKFLOW_CLAIM_SUFFIX};
+use crate::members::{DeclaredRecipe, Directory, MemberKind, Members, TASKFLOW_CLAIM_SUFFIX, sequence};
 use crate::saturating_u32;
 use crate::tree::Znode;
 
@@ -138,6 +138,14 @@ impl DetectedQueue {
             items,
             taken,
         })
+    }
+
+    /// The name of an item without its sequence number.
+    pub(crate) fn item_prefix<'a>(&self, name: &'a str) -> Option<&'a str> {
+        match &self.recipe.declared {
+            None => sequence::split(name).map(|(prefix, _)| prefix),
+            Some(declared) => declared.prefix(name),
+        }
     }
 
     /// The same queue without items.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use zooscope_protocol::ZnodePath;
 
 use super::{Child, Descendants, Name, Record, Tree, Znode};
+use crate::saturating_u32;
 
 /// A tree that is being read.
 #[derive(Debug)]
@@ -109,7 +110,7 @@ impl TreeBuilder {
             None => {
                 self.directories.push(Some(directory));
                 // A scan never has so many open directories.
-                OpenDirectory(u32::try_from(self.directories.len() - 1).unwrap_or(u32::MAX))
+                OpenDirectory(saturating_u32(self.directories.len() - 1))
             }
         }
     }
@@ -142,7 +143,7 @@ impl TreeBuilder {
                 }
             });
             let slots: Vec<ChildSlot> = slots.collect();
-            count = u32::try_from(slots.len()).unwrap_or(u32::MAX);
+            count = saturating_u32(slots.len());
             directory.unread = count as usize;
             directory.children = slots;
             if count == 0 {

@@ -1,7 +1,7 @@
 //! The remedies for a lock, the gentlest first. A remedy is offered if its action can be planned.
 
 use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
-use zooscope_protocol::{Action, Member, Plan, PlanMessage, Refusal, RefusalCode, Target, ZnodePath};
+use zooscope_protocol::{Action, Member, Plan, PlanMessage, Refusal, RefusalCode, ZnodePath};
 
 use crate::plan::{cures, plan};
 use crate::revision::Revision;
@@ -17,19 +17,17 @@ pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, 
         holders.iter().map(|holder| holder_remedies(revision, holder)).collect();
     remedies.sort_by(|a, b| a.path.cmp(&b.path));
     let cures = cures(revision.full(), path).into_iter();
-    let cures =
-        cures.map(|(target, why)| remedy(revision, RemedyKind::Cure, (target, Action::Cure), |_| why));
+    let cures = cures.map(|(target, why)| remedy(revision, RemedyKind::Cure, &Action::Cure(target), |_| why));
     (remedies, cures.collect())
 }
 
 fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
-    let target = Target::from(holder);
     let remedies = vec![
-        remedy(revision, RemedyKind::Revoke, (target.clone(), Action::Revoke), |plan| {
+        remedy(revision, RemedyKind::Revoke, &Action::Revoke(holder.into()), |plan| {
             join_sentences(plan.effects.iter().take(1).chain(&plan.warnings))
         }),
         stop_client(revision, holder),
-        remedy(revision, RemedyKind::Release, (target, Action::Release), |plan| {
+        remedy(revision, RemedyKind::Release, &Action::Release(holder.into()), |plan| {
             join_sentences(plan.warnings.iter().take(1))
         }),
     ];
@@ -39,11 +37,11 @@ fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
 fn remedy(
     revision: &Revision,
     kind: RemedyKind,
-    (target, action): (Target, fn(Target) -> Action),
+    action: &Action,
     why: impl FnOnce(&Plan) -> String,
 ) -> Remedy {
-    match plan(revision.full(), "", &action(target.clone())) {
-        Ok(plan) => Remedy::offered(kind, why(&plan), Some(target)),
+    match plan(revision.full(), "", action) {
+        Ok(plan) => Remedy::offered(kind, why(&plan), action.target().cloned()),
         Err(Refusal { code, detail }) => Remedy::refused(kind, detail, code),
     }
 }
