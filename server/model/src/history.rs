@@ -16,7 +16,7 @@ use crate::tree::{Difference, Tree, names_by_parent};
 
 mod returning_items;
 
-pub(crate) use returning_items::{ReturningItem, ReturningItems};
+pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]

@@ -8,7 +8,7 @@ use zooscope_protocol::{
 };
 
 use crate::catalog::Catalog;
-use crate::history::{History, ReturningItem, StalledLease};
+use crate::history::{History, ReturningItem, StalledLease, ZnodeId};
 use crate::holders::HolderRule;
 use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
@@ -162,7 +162,7 @@ impl ClusterState {
         let directory = path.parent()?;
         let queue = if directory.name() == "entries" { directory.parent()? } else { directory };
         let items = self.history.returning_items.get(&queue)?;
-        items.find(&(czxid, path.name().into()), self.thresholds.returns, self.at)
+        items.find(&ZnodeId { czxid, name: path.name().into() }, self.thresholds.returns, self.at)
     }
 
     /// The Curator semaphores that grant no lease any more, each with a lease that is certainly pending.

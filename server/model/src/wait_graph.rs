@@ -28,7 +28,8 @@ pub(crate) type KnownDeadlocks = BTreeMap<Vec<DeadlockLink>, Timestamp>;
 #[derive(Debug, Default)]
 pub(crate) struct WaitAnalysis {
     input: WaitInput,
-    blocked_by_lock: BTreeMap<ZnodePath, u32>,
+    /// By the index of the lock.
+    blocked_by_lock: Vec<u32>,
     /// By the index of the session.
     blocked_by_session: Vec<u32>,
     deadlocks: Vec<TrackedDeadlock>,
@@ -38,15 +39,14 @@ impl WaitAnalysis {
     /// `known` has the deadlocks of the earlier revisions.
     pub(crate) fn of(state: &ClusterState, known: &KnownDeadlocks) -> Self {
         let input = WaitInput::of(state);
-        let (by_lock, blocked_by_session) = blocked::count_blocked(&input);
-        let blocked_by_lock = input.locks.iter().map(|lock| lock.path.clone()).zip(by_lock).collect();
+        let (blocked_by_lock, blocked_by_session) = blocked::count_blocked(&input);
         let deadlocks = deadlock::find(state, &input, known);
         Self { input, blocked_by_lock, blocked_by_session, deadlocks }
     }
 
     /// The number of contenders that wait for a lock, directly or through other locks.
     pub(crate) fn blocked_by_lock(&self, path: &ZnodePath) -> u32 {
-        self.blocked_by_lock.get(path).copied().unwrap_or(0)
+        self.input.lock_index(path).map_or(0, |index| self.blocked_by_lock[index])
     }
 
     /// The number of contenders that wait for a session, directly or through other sessions.
@@ -56,8 +56,7 @@ impl WaitAnalysis {
 
     /// The sessions that wait for a lock, the next holder first. `None` for a persistent waiter.
     pub(crate) fn sessions_waiting_for(&self, path: &ZnodePath) -> impl Iterator<Item = Option<SessionId>> {
-        // The locks are sorted by path.
-        let lock = self.input.locks.binary_search_by(|lock| lock.path.cmp(path)).ok();
+        let lock = self.input.lock_index(path);
         let waiters = lock.into_iter().flat_map(move |index| &self.input.locks[index].waiters);
         waiters.map(move |waiter| waiter.session.map(|index| self.input.sessions[index].id))
     }

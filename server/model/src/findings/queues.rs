@@ -157,7 +157,7 @@ pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
         items.sort_by_key(|item| (item.since, item.znode.clone()));
         for item in items.into_iter().take(MAX_REPORTED) {
             let (severity, sentence) = describe_returning(item);
-            let members = queue.items.child(&item.znode.1).into_iter().collect();
+            let members = queue.items.child(&item.znode.name).into_iter().collect();
             found.push(queue_finding(path, "poison_loop", severity, sentence, members));
         }
     }
@@ -165,7 +165,7 @@ pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
 
 fn describe_returning(item: &ReturningItem) -> (Severity, String) {
     const ADVICE: &str = "Look at its data, and move it to the dead letters if it cannot be processed.";
-    let (name, times, since) = (&item.znode.1, round_down(item.times), item.since);
+    let (name, times, since) = (&item.znode.name, round_down(item.times), item.since);
     let Some(data) = &item.data else {
         let sentence = format!(
             "{name} keeps coming back: consumers have taken and returned it at least {times} times since {since:#}. {ADVICE}"

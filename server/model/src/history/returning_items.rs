@@ -4,7 +4,7 @@
 //! is recognised by its data, unless two items had the same data at the same time.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -34,7 +34,11 @@ enum ItemKey {
 }
 
 /// Identifies a znode among its siblings, also among deleted ones.
-pub(crate) type ZnodeId = (Zxid, Name);
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ZnodeId {
+    pub(crate) czxid: Zxid,
+    pub(crate) name: Name,
+}
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReturningItem {
@@ -79,7 +83,7 @@ impl ReturningItems {
             directory?.child(name).map(|znode| {
                 // The mirror truncates long data, so different items may look the same.
                 let data = if znode.has_whole_data() { znode.record().data.clone() } else { Arc::default() };
-                (id(name, znode), data)
+                (ZnodeId { czxid: znode.stat().czxid, name: name.into() }, data)
             })
         };
         let mut created = Vec::new();
@@ -104,7 +108,7 @@ impl ReturningItems {
                 && let (Some((item, _)), Some((same, _))) = (child(old_items, name), child(new_items, name))
                 && item == same
             {
-                self.item_returned(ItemKey::Znode(item.clone()), item, None, (at, true));
+                self.item_returned(ItemKey::Znode(item.clone()), item, None, at, true);
             }
         }
     }
@@ -140,12 +144,9 @@ impl ReturningItems {
         self.returned.remove(&ItemKey::Znode(id.clone()));
         let Some(hash) = hash(kind, data) else { return };
         let key = ItemKey::Data(hash);
-        if let Some(item) = self.returned.get(&key) {
+        if let Some(item) = self.returned.get_mut(&key) {
             if item.znode == *id && item.away_since.is_none() {
-                self.returned.insert(
-                    key,
-                    Arc::new(ReturningItem { away_since: Some(at), ..ReturningItem::clone(item) }),
-                );
+                Arc::make_mut(item).away_since = Some(at);
                 return;
             }
             // There were two at the same time, so they are different items with the same data.
@@ -169,7 +170,7 @@ impl ReturningItems {
         match away {
             Some(away) => {
                 let is_quick = away.millis_until(at) <= QUICK_RETURN_MS;
-                self.item_returned(key, id, Some(data), (at, is_quick));
+                self.item_returned(key, id, Some(data), at, is_quick);
             }
             None => drop(self.returned.remove(&key)),
         }
@@ -180,7 +181,8 @@ impl ReturningItems {
         key: ItemKey,
         znode: ZnodeId,
         data: Option<Arc<[u8]>>,
-        (at, is_quick): (Timestamp, bool),
+        at: Timestamp,
+        is_quick: bool,
     ) {
         let mut item = match self.returned.get(&key) {
             Some(item) => ReturningItem::clone(item),
@@ -227,16 +229,8 @@ fn is_old(at: Timestamp, now: Timestamp) -> bool {
     at.millis_until(now) > WINDOW_MS
 }
 
-fn id(name: &str, znode: &Znode) -> ZnodeId {
-    (znode.stat().czxid, Name::from(name))
-}
-
 /// `None` if the data does not identify an item.
 fn hash(kind: MemberKind, data: &[u8]) -> Option<u64> {
-    if item_data(kind, data).len() < MIN_DATA_BYTES {
-        return None;
-    }
-    let mut hasher = DefaultHasher::new();
-    data.hash(&mut hasher);
-    Some(hasher.finish())
+    let hasher = BuildHasherDefault::<DefaultHasher>::new();
+    (item_data(kind, data).len() >= MIN_DATA_BYTES).then(|| hasher.hash_one(data))
 }

@@ -30,12 +30,12 @@ pub(super) fn follow(state: &ClusterState, action: &Action) -> Result<Option<Fol
         let detail = "a consumer has this item at the moment. It keeps coming back, so try again";
         return Err(Refusal::new(RefusalCode::Taken, detail));
     }
-    let path = old.path.parent().and_then(|directory| directory.child(&item.znode.1).ok());
+    let path = old.path.parent().and_then(|directory| directory.child(&item.znode.name).ok());
     let Some((path, znode)) = path.and_then(|path| Some((path.clone(), state.tree.get(&path)?))) else {
         return Ok(None);
     };
     // The mirror truncates long data, so different items may look the same.
-    if !znode.has_whole_data() || znode.data() != &**data || znode.stat().czxid != item.znode.0 {
+    if !znode.has_whole_data() || znode.data() != &**data || znode.stat().czxid != item.znode.czxid {
         return Ok(None);
     }
     let action = if znode.stat().czxid == old.czxid {
@@ -57,7 +57,7 @@ pub fn is_item_free(state: &ClusterState, action: &Action) -> Option<bool> {
     let target = followed_target(action)?;
     let item = state.returning_item(&target.path, target.czxid)?;
     let (_, queue) = queue_with_items(state, &target.path.parent()?)?;
-    let mark = queue.taken.as_ref().and_then(|taken| state.tree.get(taken)?.child(&item.znode.1));
+    let mark = queue.taken.as_ref().and_then(|taken| state.tree.get(taken)?.child(&item.znode.name));
     Some(item.away_since.is_none() && mark.is_none())
 }
 

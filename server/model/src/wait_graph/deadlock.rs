@@ -2,11 +2,12 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::iter::successors;
 
 use petgraph::algo::kosaraju_scc;
-use petgraph::graph::{DiGraph, NodeIndex};
+use petgraph::graph::DiGraph;
 use zooscope_protocol::view::{Deadlock, DeadlockMember, Victim};
-use zooscope_protocol::{Action, SessionId, Timestamp};
+use zooscope_protocol::{Action, Timestamp};
 
 use super::KnownDeadlocks;
 use super::input::{ContendedLock, Contender, DeadlockLink, LockSession, WaitInput};
@@ -27,22 +28,14 @@ pub(super) struct TrackedDeadlock {
 
 pub(super) fn find(state: &ClusterState, input: &WaitInput, known: &KnownDeadlocks) -> Vec<TrackedDeadlock> {
     let stuck = StuckSessions::of(input);
-    let (sessions, locks) = (input.sessions.len(), input.locks.len());
+    let sessions = input.sessions.len();
     // The edges lead from a session to the locks that block it, and from a lock to the stuck sessions that hold it.
-    let mut graph: DiGraph<(), (), usize> = DiGraph::with_capacity(sessions + locks, sessions + locks);
-    for _ in 0..sessions + locks {
-        graph.add_node(());
-    }
+    let mut edges = Vec::new();
     for session in (0..sessions).filter(|session| stuck.sessions[*session]) {
-        for (lock, _) in stuck.blocking_waits(input, session) {
-            graph.add_edge(NodeIndex::new(session), NodeIndex::new(sessions + lock), ());
-        }
+        edges.extend(stuck.blocking_waits(input, session).iter().map(|(lock, _)| (session, sessions + lock)));
+        edges.extend(input.sessions[session].holds.iter().map(|lock| (sessions + lock, session)));
     }
-    for (lock, holders) in stuck.holders.iter().enumerate() {
-        for session in holders.sessions.iter().filter(|session| stuck.sessions[**session]) {
-            graph.add_edge(NodeIndex::new(sessions + lock), NodeIndex::new(*session), ());
-        }
-    }
+    let graph = DiGraph::<(), (), usize>::from_edges(edges);
     let deadlocks = kosaraju_scc(&graph).into_iter().filter_map(|component| {
         let mut members: Vec<usize> = component.iter().map(|node| node.index()).collect();
         members.retain(|node| *node < sessions);
@@ -157,8 +150,18 @@ impl StuckSessions {
     }
 }
 
-/// One step of a cycle: a session, the lock for which it waits, and its index among the waiters.
-type CycleStep = (usize, usize, usize);
+/// A session and the lock for which it waits, as indexes.
+#[derive(Clone, Copy)]
+struct CycleStep {
+    session: usize,
+    lock: usize,
+    waiter: usize,
+}
+
+/// Each step with the lock that its session holds: the one for which the previous session waits.
+fn with_held_locks(cycle: &[CycleStep]) -> impl Iterator<Item = (&CycleStep, usize)> {
+    cycle.iter().zip(cycle.last().into_iter().chain(cycle).map(|previous| previous.lock))
+}
 
 fn describe(
     state: &ClusterState,
@@ -170,22 +173,19 @@ fn describe(
     /// A deadlock is confirmed after this time. By then the mirror has seen any release that preceded its newest znode.
     const CONFIRMED_AFTER_MS: u64 = 1_000;
     let cycle = find_cycle(input, stuck, &sessions)?;
-    // A session holds the lock for which its predecessor waits.
-    let predecessors = || cycle.iter().cycle().skip(cycle.len() - 1);
-    let links = cycle.iter().zip(predecessors()).filter_map(|((session, lock, index), (_, held, _))| {
-        let holder = holder(&input.locks[*held], *session)?;
-        let waiter = &input.locks[*lock].waiters[*index];
-        Some((input.sessions[*session].id, holder.czxid, waiter.czxid))
+    let waiter = |step: &CycleStep| &input.locks[step.lock].waiters[step.waiter];
+    let links = with_held_locks(&cycle).filter_map(|(step, held)| {
+        let holder = holder(&input.locks[held], step.session)?;
+        Some((input.sessions[step.session].id, holder.czxid, waiter(step).czxid))
     });
     let links: Vec<DeadlockLink> = links.collect();
-    let members = cycle.iter().zip(predecessors()).map(|((session, lock, _), (_, held, _))| DeadlockMember {
-        session: input.sessions[*session].id,
-        identity: input.sessions[*session].identity.clone(),
-        holds: input.locks[*held].path.clone(),
-        waits_for: input.locks[*lock].path.clone(),
+    let members = with_held_locks(&cycle).map(|(step, held)| DeadlockMember {
+        session: input.sessions[step.session].id,
+        identity: input.sessions[step.session].identity.clone(),
+        holds: input.locks[held].path.clone(),
+        waits_for: input.locks[step.lock].path.clone(),
     });
-    let newest = cycle.iter().map(|(_, lock, index)| input.locks[*lock].waiters[*index].since).max();
-    let newest = newest.unwrap_or_default();
+    let newest = cycle.iter().map(|step| waiter(step).since).max()?;
     // The clock of the servers may be ahead of the console's.
     let since = known.get(&links).copied().unwrap_or(newest).min(state.at);
     let deadlock = Deadlock {
@@ -206,7 +206,8 @@ fn find_cycle(input: &WaitInput, stuck: &StuckSessions, sessions: &[usize]) -> O
     let mut known_locks = BTreeSet::new();
     let mut open = VecDeque::from([start]);
     while let Some(session) = open.pop_front() {
-        for (lock, index) in stuck.blocking_waits(input, session) {
+        for (lock, waiter) in stuck.blocking_waits(input, session) {
+            let step = CycleStep { session, lock, waiter };
             let holders = &stuck.holders[lock].sessions;
             // The holders of a lock are visited once, but one of them does not visit itself.
             if !holders.contains(&session) && !known_locks.insert(lock) {
@@ -214,18 +215,14 @@ fn find_cycle(input: &WaitInput, stuck: &StuckSessions, sessions: &[usize]) -> O
             }
             for holder in holders.iter().filter(|holder| members.contains(holder) && **holder != session) {
                 if *holder == start {
-                    let mut cycle = vec![(session, lock, index)];
-                    let mut current = session;
-                    while current != start {
-                        let step = *steps.get(&current)?;
-                        cycle.push(step);
-                        current = step.0;
-                    }
+                    // No step leads to the start, so this ends there.
+                    let mut cycle: Vec<_> =
+                        successors(Some(step), |step| steps.get(&step.session).copied()).collect();
                     cycle.reverse();
                     return Some(cycle);
                 }
                 if let Entry::Vacant(vacant) = steps.entry(*holder) {
-                    vacant.insert((session, lock, index));
+                    vacant.insert(step);
                     open.push_back(*holder);
                 }
             }
@@ -246,12 +243,12 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
         let locks: BTreeSet<usize> = input.sessions[session].holds.iter().copied().collect();
         locks.iter().map(|lock| input.locks[*lock].waiters.len()).sum::<usize>()
     };
-    let predecessors = cycle.iter().cycle().skip(cycle.len() - 1);
-    let candidates =
-        cycle.iter().zip(predecessors).take(MAX_CANDIDATES).map(|((session, ..), (_, held, _))| {
-            (count_waiters(*session), input.sessions[*session].id, *session, *held)
-        });
-    let mut candidates: Vec<(usize, SessionId, usize, usize)> = candidates.collect();
+    let mut candidates: Vec<_> = with_held_locks(cycle)
+        .take(MAX_CANDIDATES)
+        .map(|(step, held)| {
+            (count_waiters(step.session), input.sessions[step.session].id, step.session, held)
+        })
+        .collect();
     candidates.sort_unstable();
     candidates.into_iter().find_map(|(waiters, id, session, held)| {
         let lock = &input.locks[held];

@@ -9,6 +9,7 @@ use crate::state::ClusterState;
 /// The contended locks and the sessions that hold them or wait for them.
 #[derive(Debug, Default)]
 pub(super) struct WaitInput {
+    /// Sorted by path.
     pub(super) locks: Vec<ContendedLock>,
     pub(super) sessions: Vec<LockSession>,
     session_indexes: BTreeMap<SessionId, usize>,
@@ -90,6 +91,10 @@ impl WaitInput {
             input.locks.push(ContendedLock { path, any_holder, has_free_lease, holders, waiters });
         }
         input
+    }
+
+    pub(super) fn lock_index(&self, path: &ZnodePath) -> Option<usize> {
+        self.locks.binary_search_by(|lock| lock.path.cmp(path)).ok()
     }
 
     pub(super) fn session_index(&self, session: SessionId) -> Option<usize> {
