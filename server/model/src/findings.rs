@@ -44,7 +44,7 @@ const CHECKS: [fn(&ClusterState, &mut Vec<Finding>); 16] = [
 /// All findings, the worst first.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    all: Vec<Finding>,
+    pub(crate) all: Vec<Finding>,
     by_path: BTreeMap<ZnodePath, Vec<usize>>,
 }
 
@@ -71,10 +71,6 @@ impl Findings {
             }
         }
         Self { all, by_path }
-    }
-
-    pub(crate) fn all(&self) -> &[Finding] {
-        &self.all
     }
 
     pub(crate) fn at(&self, path: &ZnodePath) -> Vec<Finding> {

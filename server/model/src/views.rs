@@ -111,7 +111,7 @@ pub fn waiting_sessions(revision: &Revision, lock: &ZnodePath) -> impl Iterator<
 
 /// All findings, the worst first.
 pub fn all_findings(revision: &Revision) -> &[Finding] {
-    revision.findings().all()
+    &revision.findings().all
 }
 
 /// The findings of one code or of all, the worst first.

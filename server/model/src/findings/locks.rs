@@ -126,13 +126,8 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
                  next client gets the lock. Waiting is safer than releasing.",
                 describe_member(&holder)
             );
-            found.push(lock_finding(
-                path,
-                "holder_disconnected",
-                Severity::Info,
-                sentence,
-                vec![holder.path],
-            ));
+            let members = vec![holder.path];
+            found.push(lock_finding(path, "holder_disconnected", Severity::Info, sentence, members));
         }
     }
 }

@@ -140,12 +140,10 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 fn describe_consumer(state: &ClusterState, mark: &Stat) -> String {
-    match mark.owner() {
-        None => "an unknown consumer".to_owned(),
-        Some(session) => match state.session_report.client_address(session) {
-            Some(client) => format!("{client} (session {session})"),
-            None => format!("session {session}"),
-        },
+    let Some(session) = mark.owner() else { return "an unknown consumer".to_owned() };
+    match state.session_report.client_address(session) {
+        Some(client) => format!("{client} (session {session})"),
+        None => format!("session {session}"),
     }
 }
 
@@ -187,10 +185,7 @@ fn describe_returning(item: &ReturningItem) -> (Severity, String) {
 
 /// Rounds down to 1, 2, 5, 10, 20, 50 and so on, so that the sentence rarely changes.
 fn round_down(times: u32) -> u32 {
-    let mut power = 1;
-    while times / 10 >= power {
-        power *= 10;
-    }
+    let power = 10_u32.pow(times.max(1).ilog10());
     match times / power {
         5.. => 5 * power,
         2..5 => 2 * power,

@@ -4,7 +4,6 @@
 //! znodes.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use regex::{Regex, RegexBuilder};
@@ -18,6 +17,7 @@ use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, sequence};
 use crate::tree::{Name, Tree, Znode};
 
 /// A validated declaration with its compiled patterns.
+#[derive(Debug)]
 pub struct DeclaredRecipe {
     declaration: Declaration,
     path: PathPattern,
@@ -280,9 +280,3 @@ impl PartialEq for DeclaredRecipe {
 }
 
 impl Eq for DeclaredRecipe {}
-
-impl fmt::Debug for DeclaredRecipe {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.declaration, f)
-    }
-}

@@ -90,9 +90,7 @@ fn python_bytes(text: &str) -> Option<String> {
         let byte = match (first, after) {
             (b'\\', [b'x', high, low, after @ ..]) => {
                 rest = after;
-                let digit =
-                    |digit: &u8| char::from(*digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-                digit(high)? * 16 + digit(low)?
+                hex::decode([*high, *low]).ok()?.pop()?
             }
             (b'\\', [escaped, after @ ..]) => {
                 rest = after;

@@ -7,7 +7,6 @@ use imbl::ordmap::DiffItem;
 use zooscope_protocol::{Member, SessionId, ZnodePath};
 
 use super::Revision;
-use crate::members::Directory;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::{Tree, TreeRules, Znode};
@@ -41,11 +40,6 @@ impl Revision {
     /// The revision in which locks are recognised and actions are planned: this one, unless it is restricted.
     pub(crate) fn full(&self) -> &Self {
         self.full.as_deref().unwrap_or(self)
-    }
-
-    /// The directory of a lock with everything that decides who holds it.
-    pub(crate) fn full_directory<'a>(&'a self, path: &'a ZnodePath) -> Option<Directory<'a>> {
-        self.full().directory(path)
     }
 
     /// Adds the client addresses to members. A restricted revision omits hidden members, and the identities of masked ones.

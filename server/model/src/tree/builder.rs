@@ -135,12 +135,9 @@ impl TreeBuilder {
                 while let Some(known) = &mut known
                     && known.next_if(|(other, _)| ***other < **name).is_some()
                 {}
-                match known.as_mut().and_then(|known| known.next_if(|(other, _)| ***other == **name)) {
-                    Some((name, child)) => {
-                        ChildSlot { name: name.clone(), previous: Some(child.clone()), current: None }
-                    }
-                    None => ChildSlot { name: Name::from(name.as_str()), previous: None, current: None },
-                }
+                let known = known.as_mut().and_then(|known| known.next_if(|(other, _)| ***other == **name));
+                let name = known.map_or_else(|| Name::from(name.as_str()), |(name, _)| name.clone());
+                ChildSlot { name, previous: known.map(|(_, child)| child.clone()), current: None }
             });
             let slots: Vec<ChildSlot> = slots.collect();
             count = saturating_u32(slots.len());
@@ -155,10 +152,7 @@ impl TreeBuilder {
 
     /// The tree without the directories that are still open.
     pub fn finish(self) -> Tree {
-        match self.root {
-            Some(Child(root)) => Tree { root },
-            None => Tree::default(),
-        }
+        self.root.map_or_else(Tree::default, |Child(root)| Tree { root })
     }
 
     fn directory(&mut self, OpenDirectory(index): OpenDirectory) -> Option<&mut PartialDirectory> {

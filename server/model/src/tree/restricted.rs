@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 
-use super::{Child, Name, Tree, Znode};
+use super::{Child, Tree, Znode};
 
 /// The rules that apply to a znode and to the znodes below it.
 pub trait TreeRules: Sized {
@@ -49,18 +49,15 @@ fn restrict(full: &Child, rules: &impl TreeRules, earlier: Option<(&Child, &Chil
     let none = Znode::default();
     let before = earlier.map_or(&none, |(before, _)| before.znode());
     for change in before.child_map().diff(znode.child_map()) {
-        let (name, old, new): (&Name, Option<&Child>, Option<&Child>) = match change {
+        let (name, old, new) = match change {
             DiffItem::Add(name, new) => (name, None, Some(new)),
             DiffItem::Update { old: (_, old), new: (name, new) } => (name, Some(old), Some(new)),
             DiffItem::Remove(name, old) => (name, Some(old), None),
         };
-        let visible = new.and_then(|new| match rules.of_child(name) {
-            Some(rules) => restrict(
-                new,
-                &rules,
-                old.zip(earlier.and_then(|(_, restricted)| restricted.0.child_map().get(name))),
-            ),
-            None => Some(new.clone()),
+        let visible = new.and_then(|new| {
+            let Some(rules) = rules.of_child(name) else { return Some(new.clone()) };
+            let old_visible = earlier.and_then(|(_, restricted)| restricted.0.child_map().get(name));
+            restrict(new, &rules, old.zip(old_visible))
         });
         is_shared &= visible.as_ref() == new;
         match visible {

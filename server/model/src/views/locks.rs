@@ -20,7 +20,7 @@ pub fn lock_detection_reason(revision: &Revision, path: &ZnodePath) -> String {
 /// The lock at a path, with at most `max_members` holders and as many waiters.
 pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option<Lock> {
     let lock = revision.lock(path)?;
-    let directory = revision.full_directory(path)?;
+    let directory = revision.full().directory(path)?;
     let mut holders = revision.visible_members(lock.rule.holders(&directory, max_members));
     if lock.rule.lease_ended_at(&directory, revision.at).is_some() {
         holders.iter_mut().for_each(|holder| holder.state = MemberState::Present);
@@ -41,7 +41,8 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
 fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
     let has_ended = matches!(lock.rule, HolderRule::Child { .. })
         && revision
-            .full_directory(path)
+            .full()
+            .directory(path)
             .is_some_and(|directory| lock.rule.lease_ended_at(&directory, revision.at).is_some());
     let tenure = revision.history.tenures.get(path).filter(|_| !has_ended);
     Lock {
@@ -64,24 +65,20 @@ fn lease_finding(revision: &Revision, lock: &DetectedLock, directory: &Directory
     let HolderRule::Child { name, .. } = lock.rule else { return None };
     let (holder, znode) = directory.child(name)?;
     let end = lease_end(znode.data())?;
-    let (code, sentence) = if end <= revision.at {
-        (
-            "lease_ended",
-            format!("The lease ended at {end:#} by its holder's clock: the next client that asks gets it."),
-        )
+    let has_ended = end <= revision.at;
+    let code = if has_ended { "lease_ended" } else { "lease_runs" };
+    let sentence = if has_ended {
+        format!("The lease ended at {end:#} by its holder's clock: the next client that asks gets it.")
     } else {
-        (
-            "lease_runs",
-            format!(
-                "The lease lasts until {end:#} by its holder's clock, even if the holder's session ends before."
-            ),
+        format!(
+            "The lease lasts until {end:#} by its holder's clock, even if the holder's session ends before."
         )
     };
     Some(lock_finding(directory.path, code, Severity::Info, sentence, vec![holder]))
 }
 
 pub fn lock_member(revision: &Revision, lock: &ZnodePath, path: &ZnodePath) -> Option<Member> {
-    let directory = revision.full_directory(lock)?;
+    let directory = revision.full().directory(lock)?;
     revision.visible_member(revision.lock(lock)?.rule.member(&directory, path)?)
 }
 
@@ -108,7 +105,7 @@ pub fn lock_positions(revision: &Revision, query: &str, sort: LockSort) -> Vec<L
 /// The names that texts about a lock must not reveal: those of hidden znodes in its directory, and the identities of its masked members.
 pub fn hidden_names(revision: &Revision, path: &ZnodePath) -> BTreeSet<String> {
     const MAX_MENTIONED: usize = 1_000;
-    let (Some(lock), Some(directory)) = (revision.full().lock(path), revision.full_directory(path)) else {
+    let (Some(lock), Some(directory)) = (revision.full().lock(path), revision.full().directory(path)) else {
         return BTreeSet::new();
     };
     let holders = lock.rule.holders(&directory, MAX_MENTIONED);
@@ -132,7 +129,7 @@ fn matches(revision: &Revision, path: &ZnodePath, lock: &DetectedLock, query: &s
     if query.is_empty() || path.as_str().to_lowercase().contains(query) {
         return true;
     }
-    let Some(directory) = revision.full_directory(path) else { return false };
+    let Some(directory) = revision.full().directory(path) else { return false };
     let is_match = |member: &Member| {
         member.identity.as_ref().is_some_and(|identity| identity.to_lowercase().contains(query))
             || member.session.is_some_and(|session| session.to_string().contains(query))

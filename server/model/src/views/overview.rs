@@ -24,7 +24,7 @@ pub fn overview(revision: &Revision) -> Overview {
     let deadlocks = deadlocks(revision);
     let deadlocked: BTreeSet<&ZnodePath> =
         deadlocks.iter().flat_map(|deadlock| &deadlock.members).map(|member| &member.holds).collect();
-    let with_findings = findings.all().iter().filter_map(|finding| match &finding.about {
+    let with_findings = findings.all.iter().filter_map(|finding| match &finding.about {
         FindingSubject::Lock(path) => Some(path),
         _ => None,
     });
@@ -55,8 +55,8 @@ pub fn overview(revision: &Revision) -> Overview {
         blocked: blocked.fold(0, u32::saturating_add),
         queues: saturating_u32(revision.queues().count() + revision.queue_samples.len()),
         items: item_count(revision),
-        findings: findings.all().iter().take(MAX_OVERVIEW_FINDINGS).cloned().collect(),
-        finding_counts: finding_counts(findings.all()),
+        findings: findings.all.iter().take(MAX_OVERVIEW_FINDINGS).cloned().collect(),
+        finding_counts: finding_counts(&findings.all),
         top_locks,
         top_queues,
         deadlocks,

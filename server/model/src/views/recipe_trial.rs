@@ -9,7 +9,7 @@ use super::znodes::recipe;
 use crate::members::{DeclarationError, Declarations, DeclaredRecipe, Directory, MemberIndex, MemberIndexes};
 use crate::recipes::{Detection, detect};
 use crate::revision::Revision;
-use crate::saturating_u32;
+use crate::{saturating_u32, set_entry};
 
 /// Tries a declaration on its own. Visits only subtrees that its path can match. `toml` is the declaration as it is written in the
 /// configuration.
@@ -54,10 +54,7 @@ fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
     let znode = revision.tree.get(path)?;
     let mut indexes = revision.catalog.member_indexes.clone();
     if indexes.get(path).is_some_and(|index| index.declared.is_some()) {
-        indexes = match MemberIndex::of(znode, None) {
-            Some(index) => indexes.update(path.clone(), index),
-            None => indexes.without(path),
-        };
+        set_entry(&mut indexes, path, MemberIndex::of(znode, None));
     }
     match detect(&Directory::at(&revision.tree, &indexes, path)?)? {
         Detection::Lock(lock) => lock.recipe.hands_off,

@@ -9,7 +9,7 @@ use crate::revision::Revision;
 /// The remedies for the first holders of a lock, sorted by path, and the cures for the lock itself.
 pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, Vec<Remedy>) {
     const MAX_HOLDERS: usize = 20;
-    let Some((lock, directory)) = revision.lock(path).zip(revision.full_directory(path)) else {
+    let Some((lock, directory)) = revision.lock(path).zip(revision.full().directory(path)) else {
         return (Vec::new(), Vec::new());
     };
     let holders = revision.visible_members(lock.rule.holders(&directory, MAX_HOLDERS));

@@ -84,7 +84,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
     for (_, path) in revision.catalog.ephemerals.owned_by(id).take(MAX_SCANNED) {
         let Some((lock_path, lock)) = revision.lock_around(path) else { continue };
         let member =
-            revision.full_directory(&lock_path).and_then(|directory| lock.rule.member(&directory, path));
+            revision.full().directory(&lock_path).and_then(|directory| lock.rule.member(&directory, path));
         let Some(member) = member else { continue };
         if member.state == MemberState::Pending {
             awaited_by_leases.extend(member.waits_for.clone());

@@ -24,12 +24,10 @@ pub struct Statistics {
 pub fn statistics(revision: &Revision) -> Statistics {
     let mut locks = BTreeMap::new();
     for (_, lock) in revision.locks() {
-        let state = if lock.counts.blocked > 0 {
-            "contended"
-        } else if lock.counts.held_by > 0 {
-            "held"
-        } else {
-            "free"
+        let state = match (lock.counts.blocked, lock.counts.held_by) {
+            (1.., _) => "contended",
+            (0, 1..) => "held",
+            (0, 0) => "free",
         };
         *locks.entry((lock.kind, state)).or_default() += 1;
     }

@@ -15,12 +15,6 @@ pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
     let data = znode.data();
     // Masked data is not truncated.
     let mirrored_length = revision.full().tree.get(path).map_or(0, |znode| znode.data().len());
-    let recipe = recipe(revision, path);
-    let own = recipe.clone().map(|recipe| PartOf {
-        path: path.clone(),
-        queue: revision.queue(path).is_some(),
-        recipe,
-    });
     Some(Node {
         path: path.clone(),
         stat: *znode.stat(),
@@ -28,18 +22,22 @@ pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
         truncated: usize::try_from(znode.stat().data_length).is_ok_and(|length| length > mirrored_length),
         acl: None,
         readable: znode.readable(),
-        recipe,
-        part_of: own.or_else(|| part_of(revision, path)),
+        recipe: recipe(revision, path),
+        part_of: lock_or_queue(revision, path).or_else(|| part_of(revision, path)),
     })
 }
 
 /// The lock or queue in whose directory a znode is, or in the directory of one of its parts.
 pub fn part_of(revision: &Revision, path: &ZnodePath) -> Option<PartOf> {
     let parent = path.parent()?;
-    let outer = outer_directory(&parent);
-    [Some(parent), outer].into_iter().flatten().find_map(|path| {
-        let recipe = recipe(revision, &path)?;
-        Some(PartOf { queue: revision.queue(&path).is_some(), path, recipe })
+    lock_or_queue(revision, &parent).or_else(|| lock_or_queue(revision, &outer_directory(&parent)?))
+}
+
+fn lock_or_queue(revision: &Revision, path: &ZnodePath) -> Option<PartOf> {
+    Some(PartOf {
+        recipe: recipe(revision, path)?,
+        queue: revision.queue(path).is_some(),
+        path: path.clone(),
     })
 }
 
