@@ -2,10 +2,10 @@
 
 use zooscope_model::{Restoration, Revision, SavedZnode, acl_tree, plan_restore, plan_tree_part};
 use zooscope_protocol::action::{Batch, Restore, SetAcl};
-use zooscope_protocol::{AclEntry, Action, Plan, RefusalCode, Step, Target, Zxid};
+use zooscope_protocol::{AclEntry, Action, Plan, RefusalCode, Step, Zxid};
 
-use crate::item_plans::try_plan;
-use crate::test_tree::{TestTree, at};
+use crate::support::{at, first_lock, target, try_plan};
+use crate::test_tree::TestTree;
 
 const HASH: &str = "xQJmxLMiHGwaqBvst5y6rkB6HQs=";
 
@@ -18,9 +18,7 @@ fn anyone(permissions: u32) -> AclEntry {
 }
 
 fn request(revision: &Revision, path: &str, acl: &[AclEntry]) -> SetAcl {
-    let stat = revision.tree.get(&at(path)).unwrap().stat();
-    let target = Target { path: at(path), czxid: stat.czxid, version: stat.version, session: stat.owner() };
-    SetAcl { target, acl_version: 3, acl: acl.to_vec() }
+    SetAcl { target: target(revision, path), acl_version: 3, acl: acl.to_vec() }
 }
 
 fn set_acl(revision: &Revision, path: &str, acl: &[AclEntry]) -> Result<Plan, RefusalCode> {
@@ -80,8 +78,7 @@ fn set_acl_refuses_lockout_and_invalid_entries() {
     assert_eq!(set_acl(&revision, "/app/config", &[anyone(31), anyone(1)]), Err(RefusalCode::BadRequest));
     let redacted = entry("digest", "ana:x", 31);
     assert_eq!(set_acl(&revision, "/app/config", &[anyone(31), redacted]), Err(RefusalCode::NoAuth));
-    let lock = revision.tree.get(&at("/app/lock")).unwrap();
-    let holder = format!("/app/lock/{}", lock.children().next().unwrap().0);
+    let holder = first_lock(&revision).holders[0].path.to_string();
     for path in ["/", "/zookeeper/quota", "/zooscope/ops", &holder] {
         assert_eq!(set_acl(&revision, path, &[anyone(31)]), Err(RefusalCode::NotAllowed), "{path}");
     }
@@ -102,8 +99,7 @@ fn acl_is_set_for_locks_in_use() {
     let long: Vec<_> = (0..100).map(|number| entry("ip", &format!("10.0.0.{number}"), 31)).collect();
     assert_eq!(codes("/app", &long), Err(RefusalCode::BadRequest));
 
-    let lock = revision.tree.get(&at("/app/lock")).unwrap();
-    let holder = format!("/app/lock/{}", lock.children().next().unwrap().0);
+    let holder = first_lock(&revision).holders[0].path.to_string();
     let actions =
         [holder.as_str(), "/app"].map(|path| Action::SetAcl(request(&revision, path, &[anyone(31)])));
     let part = Action::Batch(Batch { actions: actions.to_vec() });

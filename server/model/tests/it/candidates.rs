@@ -1,11 +1,10 @@
 //! Locks of unknown programs, which are recognised by their watches.
 
-use std::sync::Arc;
-
-use zooscope_model::{Revision, views};
+use zooscope_model::views;
 use zooscope_protocol::{Confidence, LockKind};
 
-use crate::test_tree::{TestTree, at, watches};
+use crate::support::{at, lock_at, watches, with_report};
+use crate::test_tree::TestTree;
 
 /// Adds a contender for each session, and returns their paths.
 fn add_contenders(zk: &mut TestTree, sessions: &[i64]) -> Vec<String> {
@@ -17,12 +16,6 @@ fn add_contenders(zk: &mut TestTree, sessions: &[i64]) -> Vec<String> {
     sessions.iter().map(member).collect()
 }
 
-fn with_watches(revision: &Revision, watched: &[(&str, &[i64])]) -> Revision {
-    let report = watches(revision, "/workers", 1, watched);
-    let at = report.at;
-    revision.with_session_report(Arc::new(report), at)
-}
-
 #[test]
 fn unknown_lock_is_found_by_its_watches() {
     let mut zk = TestTree::default();
@@ -31,8 +24,11 @@ fn unknown_lock_is_found_by_its_watches() {
     assert_eq!(views::lock(&revision, &at("/workers"), 9), None, "it may be a group");
     assert_eq!(revision.lock_candidates(), [at("/workers")]);
 
-    let found = with_watches(&revision, &[(&members[0], &[2]), (&members[1], &[3])]);
-    let lock = views::lock(&found, &at("/workers"), 9).unwrap();
+    let found = with_report(
+        &revision,
+        watches(&revision, "/workers", 1, &[(&members[0], &[2]), (&members[1], &[3])]),
+    );
+    let lock = lock_at(&found, "/workers");
     assert_eq!((lock.kind, lock.confidence), (LockKind::Mutex, Confidence::Likely));
     assert_eq!((lock.holders[0].path.as_str(), lock.blocked), (members[0].as_str(), 2));
     assert_eq!(found.lock_candidates(), []);
@@ -41,13 +37,13 @@ fn unknown_lock_is_found_by_its_watches() {
     zk.delete(&members[0]);
     zk.delete(&members[1]);
     let one = zk.after(&found);
-    assert_eq!(views::lock(&one, &at("/workers"), 9).unwrap().held_by, 1);
+    assert_eq!(lock_at(&one, "/workers").held_by, 1);
     zk.delete(&members[2]);
     let idle = zk.after(&one);
-    assert_eq!(views::lock(&idle, &at("/workers"), 9).unwrap().held_by, 0);
+    assert_eq!(lock_at(&idle, "/workers").held_by, 0);
     add_contenders(&mut zk, &[4, 5]);
     let contended = zk.after(&idle);
-    assert_eq!(views::lock(&contended, &at("/workers"), 9).unwrap().blocked, 1);
+    assert_eq!(lock_at(&contended, "/workers").blocked, 1);
     let mut recreated = TestTree::default();
     recreated.advance(1_000);
     add_contenders(&mut recreated, &[4, 5]);
@@ -66,7 +62,15 @@ fn members_without_queue_are_not_a_lock() {
         &[(first, &[2, 3][..]), (second, &[1, 3]), (third, &[1, 2])],
         &[(second, &[1][..]), (third, &[2])],
     ] {
-        assert_eq!(views::lock(&with_watches(&revision, watched), &at("/workers"), 9), None, "{watched:?}");
+        assert_eq!(
+            views::lock(
+                &with_report(&revision, watches(&revision, "/workers", 1, watched)),
+                &at("/workers"),
+                9
+            ),
+            None,
+            "{watched:?}"
+        );
     }
 }
 

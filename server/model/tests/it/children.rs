@@ -5,7 +5,8 @@ use zooscope_protocol::ChildRange;
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::znode::ChildSort;
 
-use crate::test_tree::{TestTree, at};
+use crate::support::at;
+use crate::test_tree::TestTree;
 
 fn names(list: &ChildList) -> Vec<&str> {
     list.rows.iter().map(|child| child.name.as_str()).collect()

@@ -3,16 +3,20 @@
 use zooscope_model::{Revision, views};
 use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::{
-    Action, DeadLetterOrigin, Item, Plan, QueueKind, RefusalCode, Step, Timestamp, Zxid,
+    Action, DeadLetterOrigin, Item, Plan, QueueKind, RefusalCode, Step, Target, Timestamp, Zxid,
 };
 
-use crate::fixture::Fixture;
-use crate::item_plans::{item, target, try_plan};
-use crate::test_tree::{TestTree, at, hex};
+use crate::fixture::fixture;
+use crate::support::{at, item, lock_at, try_plan};
+use crate::test_tree::{TestTree, hex};
 
 fn move_item(revision: &Revision, item: &Item, to: Option<&str>) -> Result<Plan, RefusalCode> {
     let to = to.map(at);
-    try_plan(revision, &Action::DeadLetter(DeadLetter { target: target(item), to }))
+    try_plan(revision, &Action::DeadLetter(DeadLetter { target: Target::from(item), to }))
+}
+
+fn replay(revision: &Revision, item: &Item) -> Result<Plan, RefusalCode> {
+    try_plan(revision, &Action::Replay(Target::from(item)))
 }
 
 /// A queue with one dead letter that has this origin.
@@ -38,7 +42,7 @@ fn with_dead_letter(origin: &str, prefix: &str) -> TestTree {
 
 #[test]
 fn dead_letter_plan_stores_origin() {
-    let recorded = Fixture::tree("kazoo-2.11-locking-queue").revision;
+    let recorded = fixture("kazoo-2.11-locking-queue");
     let queue = at("/r/kazoo-2.11/lqueue");
     let free = item(&recorded, queue.as_str(), 1);
     let plan = move_item(&recorded, &free, None).unwrap();
@@ -87,7 +91,7 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
         ("it breaks the consumer", "/app/q/entry-100-0000000003")
     );
 
-    let plan = try_plan(&revision, &Action::Replay(target(&letter))).unwrap();
+    let plan = replay(&revision, &letter).unwrap();
     let origin = letter.path.child("origin").unwrap();
     assert_eq!(
         plan.steps,
@@ -97,21 +101,17 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
         ]
     );
     assert!(plan.warnings[0].sentence.contains("it breaks the consumer"));
-    let plan = try_plan(&revision, &Action::Delete(target(&letter))).unwrap();
+    let plan = try_plan(&revision, &Action::Delete(Target::from(&letter))).unwrap();
     let deleted: Vec<_> = plan.deleted_znodes().map(|znode| znode.path.clone()).collect();
     assert_eq!(deleted, [letter.path.clone(), origin]);
     for action in [
-        Action::Requeue(target(&letter).into()),
-        Action::DeadLetter(DeadLetter { target: target(&letter), to: None }),
+        Action::Requeue(Target::from(&letter).into()),
+        Action::DeadLetter(DeadLetter { target: Target::from(&letter), to: None }),
     ] {
         assert_eq!(try_plan(&revision, &action), Err(RefusalCode::NotAllowed));
     }
     let items = views::items(&revision, &at("/app/q"), 0, 9).unwrap();
-    assert_eq!(
-        try_plan(&revision, &Action::Replay(target(&items[0]))),
-        Err(RefusalCode::NotAllowed),
-        "it is no dead letter"
-    );
+    assert_eq!(replay(&revision, &items[0]), Err(RefusalCode::NotAllowed), "it is not a dead letter");
 }
 
 #[test]
@@ -136,24 +136,16 @@ fn foreign_dead_letter_origin_is_refused() {
     ] {
         let revision = with_dead_letter(origin, prefix).revision();
         let letter = item(&revision, "/app/q-dead-letter", 0);
-        assert_eq!(
-            try_plan(&revision, &Action::Replay(target(&letter))),
-            Err(RefusalCode::NotAllowed),
-            "{prefix}"
-        );
+        assert_eq!(replay(&revision, &letter), Err(RefusalCode::NotAllowed), "{prefix}");
     }
     let mut zk = with_dead_letter("/app/q/entry-100-0000000003", "/app/q/entry-100-");
     zk.delete("/app/q/entry-100-0000000004");
     let revision = zk.revision();
     let letter = item(&revision, "/app/q-dead-letter", 0);
-    assert!(try_plan(&revision, &Action::Replay(target(&letter))).is_ok(), "the queue is empty");
+    assert!(replay(&revision, &letter).is_ok(), "the queue is empty");
     zk.delete("/app/q");
     let revision = zk.revision();
-    assert_eq!(
-        try_plan(&revision, &Action::Replay(target(&letter))),
-        Err(RefusalCode::NotAllowed),
-        "the queue is deleted"
-    );
+    assert_eq!(replay(&revision, &letter), Err(RefusalCode::NotAllowed), "the queue is deleted");
 }
 
 #[test]
@@ -164,10 +156,10 @@ fn dead_letter_is_not_replayed_into_idle_lock() {
     let contender = format!("/app/q/{}__lock__0000000002", hex(8));
     zk.ephemeral(&contender, 5);
     let held = zk.revision();
-    assert_eq!(views::lock(&held, &at("/app/q"), 9).unwrap().held_by, 1);
+    assert_eq!(lock_at(&held, "/app/q").held_by, 1);
     zk.delete(&contender);
     let idle = zk.after(&held);
-    assert_eq!(views::lock(&idle, &at("/app/q"), 9).unwrap().held_by, 0);
+    assert_eq!(lock_at(&idle, "/app/q").held_by, 0);
     let letter = item(&idle, "/app/q-dead-letter", 0);
-    assert_eq!(try_plan(&idle, &Action::Replay(target(&letter))), Err(RefusalCode::NotAllowed));
+    assert_eq!(replay(&idle, &letter), Err(RefusalCode::NotAllowed));
 }

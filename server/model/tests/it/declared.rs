@@ -2,64 +2,35 @@
 
 use std::sync::Arc;
 
+use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::{
-    Catalog, Declarations, DeclaredRecipe, Record, Revision, Tree, built_in_recipes, plan, views,
-};
+use zooscope_model::{Catalog, Declarations, DeclaredRecipe, Revision, Tree, built_in_recipes, plan, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 use zooscope_protocol::{
     Action, ClusterStatus, Confidence, Declaration, LockKind, LockMode, MemberState, QueueKind, RefusalCode,
-    Stat, Step, Target, Timestamp, ZnodePath, Zxid,
+    Step, Target, Timestamp, Zxid,
 };
 
-use crate::fixture::{Fixture, info};
-use crate::properties::{apply, assert_counts_match_members, change};
+use crate::fixture::{Fixture, fixture};
+use crate::properties::{apply, assert_counts_match_members, change, tree_of};
 use crate::restricted::NameRules;
+use crate::support::{
+    all_locks, all_queues, assert_contains, at, declaration, declarations, info, lock_at, record, target,
+    try_plan,
+};
 
-pub(crate) fn declaration(name: &str, path: &str, kind: DeclaredKind, members: &str) -> Declaration {
-    Declaration {
-        name: name.to_owned(),
-        path: path.to_owned(),
-        kind,
-        members: members.to_owned(),
-        readers: None,
-        persistent: false,
-        capacity: None,
-        identity: IdentityDecoder::Utf8,
-        unique_names: false,
-    }
-}
-
-pub(crate) fn declarations(all: impl IntoIterator<Item = Declaration>) -> Arc<Declarations> {
-    let with =
-        |declarations: Declarations, one| declarations.with(DeclaredRecipe::new(one).unwrap()).unwrap();
-    Arc::new(all.into_iter().fold(Declarations::default(), with))
-}
-
-fn path(text: &str) -> ZnodePath {
-    ZnodePath::parse(text).unwrap()
-}
-
-/// A tree of `(path, owner, data)`, created in this order. Owner 0 creates a persistent znode.
+/// A tree of `(path, owner, data)`, created in this order. Owner 0 creates a persistent znode. Missing parents are created.
 fn tree(znodes: &[(&str, i64, &str)]) -> Tree {
     let mut tree = Tree::default();
-    for (number, (at, owner, data)) in znodes.iter().enumerate() {
-        let czxid = i64::try_from(number).unwrap() + 1;
-        let stat = Stat {
-            czxid: Zxid(czxid),
-            ctime: Timestamp(czxid * 1_000),
-            ephemeral_owner: *owner,
-            data_length: i32::try_from(data.len()).unwrap(),
-            ..Stat::default()
-        };
-        tree.put(&path(at), Record { stat, data: Arc::from(data.as_bytes()), readable: true });
+    for (czxid, (path, owner, data)) in (1..).zip(znodes) {
+        tree.put_with_ancestors(&at(path), record(czxid, *owner, data.as_bytes()));
     }
     tree
 }
 
-fn revision(tree: Tree, declarations: Arc<Declarations>) -> Revision {
+pub(crate) fn declared_revision(tree: Tree, declarations: Arc<Declarations>) -> Revision {
     let at = Timestamp(1_000_000);
     let first = Revision::first(info(ClusterStatus::Scanning), at).with_declarations(declarations, at);
     first.next(tree, info(ClusterStatus::Live), at)
@@ -86,23 +57,11 @@ fn invalid_declaration_names_its_key() {
         (|d| d.members = r"\w{1000}\w{1000}".into(), "members"),
         (|d| d.members = "(?<priority>a)".into(), "members"),
         (|d| d.kind = DeclaredKind::PriorityQueue, "members"),
-        (
-            |d| {
-                d.kind = DeclaredKind::PriorityQueue;
-                d.members = r"(?<priority>\d+)".into();
-            },
-            "members",
-        ),
+        (|d| (d.kind, d.members) = (DeclaredKind::PriorityQueue, r"(?<priority>\d+)".into()), "members"),
         (|d| d.kind = DeclaredKind::ReadWrite, "readers"),
         (|d| d.readers = Some("r".into()), "readers"),
         (|d| d.kind = DeclaredKind::Semaphore, "capacity"),
-        (
-            |d| {
-                d.kind = DeclaredKind::Semaphore;
-                d.capacity = Some(0);
-            },
-            "capacity",
-        ),
+        (|d| (d.kind, d.capacity) = (DeclaredKind::Semaphore, Some(0)), "capacity"),
         (|d| d.capacity = Some(2), "capacity"),
         (|d| d.identity = IdentityDecoder::Json("owner".into()), "identity"),
     ];
@@ -126,22 +85,17 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         ..declaration("orders", "/app/*/locks/*", DeclaredKind::Mutex, r"w-(?<sequence>-?\d+)")
     };
     let tree = tree(&[
-        ("/app", 0, ""),
-        ("/app/eu", 0, ""),
-        ("/app/eu/locks", 0, ""),
-        ("/app/eu/locks/a", 0, ""),
         ("/app/eu/locks/a/w-0000000002", 7, r#"{"owner": {"host": "h2"}}"#),
         ("/app/eu/locks/a/w--000000001", 8, r#"{"owner": {"host": "h1"}}"#),
         ("/app/eu/locks/a/w-99999999999", 9, "a number that ZooKeeper cannot assign"),
         ("/app/eu/locks/b", 0, ""),
-        ("/app/eu/locks/c", 0, ""),
         ("/app/eu/locks/c/other", 0, ""),
     ]);
-    let revision = revision(tree, declarations([mutex]));
+    let revision = declared_revision(tree, declarations([mutex]));
     let locks = views::lock_paths(&revision, "", LockSort::Path);
     assert_eq!(
         locks,
-        [path("/app/eu/locks/a"), path("/app/eu/locks/b")],
+        [at("/app/eu/locks/a"), at("/app/eu/locks/b")],
         "an idle lock, but no directory without members"
     );
     let lock = views::lock(&revision, &locks[0], 10).unwrap();
@@ -152,10 +106,8 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
     assert_eq!(lock.holders[0].identity.as_deref(), Some("h1"));
     assert_eq!(lock.waiters[0].waits_for.as_ref(), Some(&lock.holders[0].path));
     let foreign = lock.findings.iter().find(|finding| finding.code == "foreign_child").unwrap();
-    assert!(
-        foreign.sentence.contains("w-99999999999") && foreign.sentence.contains("`members`"),
-        "{foreign:?}"
-    );
+    assert_contains(&foreign.sentence, "w-99999999999");
+    assert_contains(&foreign.sentence, "`members`");
     let because = views::lock_detection_reason(&revision, &locks[0]);
     assert!(because.starts_with("The configuration declares it as `orders`: "), "{because}");
     let idle = views::lock(&revision, &locks[1], 10).unwrap();
@@ -170,20 +122,19 @@ fn first_members_hold_declared_semaphore() {
         ..declaration("slots", "/slots", DeclaredKind::Semaphore, "[a-z]+")
     };
     let tree = tree(&[
-        ("/slots", 0, ""),
         ("/slots/z", 1, "\u{1}\u{7f}"),
         ("/slots/c", 2, ""),
         ("/slots/b", 3, ""),
         ("/slots/a", 4, ""),
     ]);
-    let revision = revision(tree, declarations([semaphore]));
-    let lock = views::lock(&revision, &path("/slots"), 10).unwrap();
+    let revision = declared_revision(tree, declarations([semaphore]));
+    let lock = lock_at(&revision, "/slots");
     assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(2), 2, 2));
     assert_eq!((names(&lock.holders), names(&lock.waiters)), (vec!["z", "c"], vec!["b", "a"]));
     assert_eq!(lock.holders[0].identity.as_deref(), Some("017f"));
     assert_eq!((lock.holders[0].sequence, lock.holders[0].mode), (None, LockMode::Lease));
-    assert_eq!(lock.waiters[0].waits_for, Some(path("/slots")), "any holder makes room");
-    assert_eq!(lock.waiters[1].waits_for, Some(path("/slots")));
+    assert_eq!(lock.waiters[0].waits_for, Some(at("/slots")), "any holder makes room");
+    assert_eq!(lock.waiters[1].waits_for, Some(at("/slots")));
 }
 
 #[test]
@@ -197,19 +148,16 @@ fn declared_kinds_have_their_holder_rules() {
         declaration("crew", "/crew", DeclaredKind::Group, ".*"),
     ]);
     let tree = tree(&[
-        ("/rw", 0, ""),
         ("/rw/r0000000001", 1, ""),
         ("/rw/r0000000002", 2, ""),
         ("/rw/w0000000003", 3, ""),
         ("/rw/r0000000004", 4, ""),
-        ("/lead", 0, ""),
         ("/lead/c0000000009", 1, ""),
-        ("/crew", 0, ""),
         ("/crew/b", 1, ""),
         ("/crew/a", 2, ""),
     ]);
-    let revision = revision(tree, all);
-    let lock = |at: &str| views::lock(&revision, &path(at), 10).unwrap();
+    let revision = declared_revision(tree, all);
+    let lock = |path: &str| lock_at(&revision, path);
     let rw = lock("/rw");
     assert_eq!(names(&rw.holders), ["r0000000001", "r0000000002"]);
     assert_eq!(names(&rw.waiters), ["w0000000003", "r0000000004"]);
@@ -247,28 +195,26 @@ fn declared_queues_are_sorted_by_number_or_priority() {
         ("/bare", 0, ""),
         ("/bare/z", 0, ""),
         ("/bare/a", 0, ""),
-        ("/deep", 0, ""),
-        ("/deep/x", 0, ""),
         ("/deep/x/item-1", 0, ""),
     ]);
-    let revision = revision(tree, all);
-    let items = |at: &str| -> Vec<String> {
-        let items = views::items(&revision, &path(at), 0, 10).unwrap();
+    let revision = declared_revision(tree, all);
+    let items = |path: &str| -> Vec<String> {
+        let items = views::items(&revision, &at(path), 0, 10).unwrap();
         items.into_iter().map(|item| item.name).collect()
     };
     assert_eq!(items("/jobs"), ["job-0000000001", "job-0000000002"]);
     assert_eq!(items("/ranked"), ["p-1-0000000002", "p5-0000000000", "p5-0000000001"]);
     assert_eq!(items("/bare"), ["z", "a"]);
-    let ranked = views::queue(&revision, &path("/ranked")).unwrap();
+    let ranked = views::queue(&revision, &at("/ranked")).unwrap();
     assert_eq!(
         (ranked.kind, ranked.depth, ranked.confidence),
         (QueueKind::Priority, 3, Confidence::Declared)
     );
-    assert_eq!(ranked.oldest, Some(Timestamp(7_000)), "the lowest number, not the highest priority");
-    assert_eq!(views::items(&revision, &path("/ranked"), 0, 1).unwrap()[0].priority, Some(-1));
-    assert_eq!(views::queue(&revision, &path("/bare")).unwrap().oldest, Some(Timestamp(9_000)));
+    assert_eq!(ranked.oldest, Some(Timestamp(7)), "the lowest number, not the highest priority");
+    assert_eq!(views::items(&revision, &at("/ranked"), 0, 1).unwrap()[0].priority, Some(-1));
+    assert_eq!(views::queue(&revision, &at("/bare")).unwrap().oldest, Some(Timestamp(9)));
     let queues = views::queue_paths(&revision, "/deep", QueueSort::Path);
-    assert_eq!(queues, [path("/deep/x")], "neither items nor directories without items");
+    assert_eq!(queues, [at("/deep/x")], "neither items nor directories without items");
 }
 
 #[test]
@@ -279,21 +225,18 @@ fn unsafe_declaration_refuses_actions() {
     };
     let lock = tree(&[("/l", 0, ""), ("/l/a-0000000001", 1, "me"), ("/l/b-0000000002", 2, "")]);
     let try_release = |declaration: Declaration, name: &str| {
-        let revision = revision(lock.clone(), declarations([declaration]));
-        let (path, stat) =
-            (path(&format!("/l/{name}")), *revision.tree.get(&path(&format!("/l/{name}"))).unwrap().stat());
-        let target = Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() };
-        plan(&revision, "c", &Action::Release(target)).map_err(|refusal| refusal.code)
+        let revision = declared_revision(lock.clone(), declarations([declaration]));
+        try_plan(&revision, &Action::Release(target(&revision, &format!("/l/{name}"))))
     };
-    let delete = Step::Delete { path: path("/l/a-0000000001"), version: 0 };
+    let delete = Step::Delete { path: at("/l/a-0000000001"), version: 0 };
     let pinned = try_release(numbered(false), "a-0000000001").unwrap();
-    assert_eq!(pinned.steps, [Step::Pin { path: path("/l"), czxid: Zxid(1) }, delete.clone()]);
+    assert_eq!(pinned.steps, [Step::Pin { path: at("/l"), czxid: Zxid(1) }, delete.clone()]);
     assert_eq!(pinned.identities[0].identity.as_deref(), Some("me"));
     assert_eq!(try_release(numbered(true), "a-0000000001").unwrap().steps, [delete]);
     assert_eq!(try_release(numbered(false), "b-0000000002"), Err(RefusalCode::NotHolder));
     let nameless = declaration("n", "/l", DeclaredKind::Mutex, ".*");
-    let shown = revision(lock.clone(), declarations([nameless.clone()]));
-    let why = views::lock(&shown, &path("/l"), 1).unwrap().hands_off.unwrap();
+    let shown = declared_revision(lock.clone(), declarations([nameless.clone()]));
+    let why = views::lock(&shown, &at("/l"), 1).unwrap().hands_off.unwrap();
     assert!(why.contains("unique_names"), "{why}");
     assert_eq!(try_release(nameless, "a-0000000001"), Err(RefusalCode::NotAllowed));
     let group = declaration("n", "/l", DeclaredKind::Group, r".*-(?<sequence>\d+)");
@@ -307,18 +250,12 @@ fn unsafe_declaration_refuses_actions() {
     ]);
     let try_requeue = |members: &str, name: &str| {
         let declared = declaration("q", "/l", DeclaredKind::PriorityQueue, members);
-        let revision = revision(queue.clone(), declarations([declared]));
-        let target = Target {
-            path: path(&format!("/l/{name}")),
-            czxid: revision.tree.get(&path(&format!("/l/{name}"))).unwrap().stat().czxid,
-            version: 0,
-            session: None,
-        };
-        plan(&revision, "c", &Action::Requeue(target.into())).map_err(|refusal| refusal.code)
+        let revision = declared_revision(queue.clone(), declarations([declared]));
+        try_plan(&revision, &Action::Requeue(target(&revision, &format!("/l/{name}")).into()))
     };
     let members = r"p(?<priority>\d)-(?<sequence>\d+)(-x)?";
     let moved = try_requeue(members, "p7-0000000001").unwrap();
-    assert_eq!(moved.steps, [Step::Move { from: path("/l/p7-0000000001"), prefix: path("/l/p7-") }]);
+    assert_eq!(moved.steps, [Step::Move { from: at("/l/p7-0000000001"), prefix: at("/l/p7-") }]);
     assert_eq!(
         try_requeue(members, "p7-0000000002-x"),
         Err(RefusalCode::NotAllowed),
@@ -329,21 +266,14 @@ fn unsafe_declaration_refuses_actions() {
 
 #[test]
 fn likely_lock_is_released_once_declared() {
-    let recorded = Fixture::tree("rust-zookeeper-client-shared");
-    let lock = views::lock_paths(&recorded.revision, "", LockSort::Path).remove(0);
-    let before = views::lock(&recorded.revision, &lock, 10).unwrap();
+    let recorded = fixture("rust-zookeeper-client-shared");
+    let lock = views::lock_paths(&recorded, "", LockSort::Path).remove(0);
+    let before = views::lock(&recorded, &lock, 10).unwrap();
     assert_eq!(before.confidence, Confidence::Likely);
-    let holder = &before.holders[0];
-    let target = Target {
-        path: holder.path.clone(),
-        czxid: holder.czxid,
-        version: holder.version,
-        session: holder.session,
-    };
-    let action = Action::Release(target);
-    assert_eq!(plan(&recorded.revision, "c", &action).unwrap_err().code, RefusalCode::NotAllowed);
+    let action = Action::Release(Target::from(&before.holders[0]));
+    assert_eq!(plan(&recorded, "c", &action).unwrap_err().code, RefusalCode::NotAllowed);
     let ours = declaration("ours", lock.as_str(), DeclaredKind::Mutex, r".*-(?<sequence>\d{10})");
-    let declared = recorded.revision.with_declarations(declarations([ours]), recorded.revision.at);
+    let declared = recorded.with_declarations(declarations([ours]), recorded.at);
     let after = views::lock(&declared, &lock, 10).unwrap();
     assert_eq!(after.confidence, Confidence::Declared);
     assert_eq!((&after.holders, &after.waiters), (&before.holders, &before.waiters));
@@ -354,36 +284,27 @@ fn likely_lock_is_released_once_declared() {
 
 #[test]
 fn trial_shows_matches_without_changes() {
-    let recorded = Fixture::tree("kazoo-2.11-lock");
-    let lock = views::lock_paths(&recorded.revision, "", LockSort::Path).remove(0);
+    let recorded = fixture("kazoo-2.11-lock");
+    let lock = views::lock_paths(&recorded, "", LockSort::Path).remove(0);
     let parent = lock.parent().unwrap();
     let ours = declaration("ours", &format!("{parent}/*"), DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
-    let trial =
-        views::trial(&recorded.revision, DeclaredRecipe::new(ours).unwrap(), "as TOML".to_owned()).unwrap();
+    let trial = views::trial(&recorded, DeclaredRecipe::new(ours).unwrap(), "as TOML".to_owned()).unwrap();
     assert_eq!((trial.paths, trial.recognised, trial.toml.as_str()), (1, 1, "as TOML"));
     let found = &trial.matches[0];
     assert_eq!((&found.path, found.members, found.others, found.waiting), (&lock, 3, 0, 2));
-    assert_eq!(found.holders, views::lock(&recorded.revision, &lock, 10).unwrap().holders);
+    assert_eq!(found.holders, views::lock(&recorded, &lock, 10).unwrap().holders);
     assert_eq!(found.today.as_ref().unwrap().to_string(), "kazoo.Lock or kazoo.Election or kazoo.WriteLock");
     let none = declaration("none", "/nowhere/*", DeclaredKind::Mutex, ".*");
-    let trial = views::trial(&recorded.revision, DeclaredRecipe::new(none).unwrap(), String::new()).unwrap();
+    let trial = views::trial(&recorded, DeclaredRecipe::new(none).unwrap(), String::new()).unwrap();
     assert_eq!((trial.paths, trial.matches.len()), (0, 0));
 }
 
 #[test]
 fn trial_warns_of_other_systems() {
-    let znodes = [
-        ("/kafka", 0, ""),
-        ("/kafka/brokers", 0, ""),
-        ("/kafka/brokers/ids", 0, ""),
-        ("/kafka/brokers/ids/7", 1, "{}"),
-        ("/kafka/locks", 0, ""),
-        ("/kafka/locks/ids", 0, ""),
-        ("/kafka/locks/ids/a", 2, ""),
-    ];
+    let znodes = [("/kafka/brokers/ids/7", 1, "{}"), ("/kafka/locks/ids/a", 2, "")];
     let brokers = || declaration("brokers", "/kafka/*/ids", DeclaredKind::Group, ".*");
     for declared in [Arc::default(), declarations([brokers()])] {
-        let live = revision(tree(&znodes), declared);
+        let live = declared_revision(tree(&znodes), declared);
         let trial = views::trial(&live, DeclaredRecipe::new(brokers()).unwrap(), String::new()).unwrap();
         assert_eq!((trial.paths, trial.protected), (2, 1), "{trial:?}");
         let (ids, ours) = (&trial.matches[0], &trial.matches[1]);
@@ -395,15 +316,9 @@ fn trial_warns_of_other_systems() {
 
 #[test]
 fn trial_ignores_hidden_znodes() {
-    let znodes = [
-        ("/l", 0, ""),
-        ("/l/open", 0, ""),
-        ("/l/open/a", 1, "ann"),
-        ("/l/open/secret-b", 2, "bob"),
-        ("/l/secret", 0, ""),
-        ("/l/secret/a", 3, "eve"),
-    ];
-    let live = revision(tree(&znodes), Arc::default());
+    let znodes =
+        [("/l", 0, ""), ("/l/open/a", 1, "ann"), ("/l/open/secret-b", 2, "bob"), ("/l/secret/a", 3, "eve")];
+    let live = declared_revision(tree(&znodes), Arc::default());
     let group = DeclaredRecipe::new(declaration("g", "/l/*", DeclaredKind::Group, ".*")).unwrap();
     let rules = NameRules { hidden: "secret", ..NameRules::default() };
     let visible = Revision::restricted(&Arc::new(live), &rules, None);
@@ -417,8 +332,8 @@ fn trial_ignores_hidden_znodes() {
 #[test]
 fn empty_lock_is_forgotten_with_its_declaration() {
     let mutex = declaration("m", "/l/*", DeclaredKind::Mutex, ".*");
-    let live = revision(tree(&[("/l", 0, ""), ("/l/a", 0, "")]), declarations([mutex]));
-    assert_eq!(views::lock_paths(&live, "", LockSort::Path), [path("/l/a")]);
+    let live = declared_revision(tree(&[("/l", 0, ""), ("/l/a", 0, "")]), declarations([mutex]));
+    assert_eq!(views::lock_paths(&live, "", LockSort::Path), [at("/l/a")]);
     let without = live.with_declarations(Arc::default(), live.at);
     assert!(views::lock_paths(&without, "", LockSort::Path).is_empty());
 }
@@ -427,28 +342,18 @@ fn empty_lock_is_forgotten_with_its_declaration() {
 fn built_in_recipes_include_recorded_ones() {
     let known = built_in_recipes();
     for file in Fixture::files() {
-        for folder in ["trees", "not-locks"] {
-            if !std::fs::exists(format!("{}/tests/fixtures/{folder}/{file}.json", env!("CARGO_MANIFEST_DIR")))
-                .unwrap()
-            {
-                continue;
-            }
-            let recorded = if folder == "trees" { Fixture::tree(&file) } else { Fixture::not_lock(&file) };
-            let revision = &recorded.revision;
-            let locks = views::lock_paths(revision, "", LockSort::Path).into_iter().map(|path| {
-                let lock = views::lock(revision, &path, 0).unwrap();
-                (lock.recipe, RecipeKind::Lock(lock.kind), lock.confidence)
-            });
-            let queues = views::queue_paths(revision, "", QueueSort::Path).into_iter().map(|path| {
-                let queue = views::queue(revision, &path).unwrap();
-                (queue.recipe, RecipeKind::Queue(queue.kind), queue.confidence)
-            });
-            for (recipe, kind, confidence) in locks.chain(queues) {
-                let is_known = known.iter().any(|known| {
-                    known.recipe == recipe && known.kind == kind && known.confidence <= confidence
-                });
-                assert!(is_known, "{file}: {recipe} ({kind:?}, {confidence:?})");
-            }
+        let revision = fixture(&file);
+        let locks = all_locks(&revision)
+            .into_iter()
+            .map(|lock| (lock.recipe, RecipeKind::Lock(lock.kind), lock.confidence));
+        let queues = all_queues(&revision)
+            .into_iter()
+            .map(|queue| (queue.recipe, RecipeKind::Queue(queue.kind), queue.confidence));
+        for (recipe, kind, confidence) in locks.chain(queues) {
+            let is_known = known
+                .iter()
+                .any(|known| known.recipe == recipe && known.kind == kind && known.confidence <= confidence);
+            assert!(is_known, "{file}: {recipe} ({kind:?}, {confidence:?})");
         }
     }
 }
@@ -477,7 +382,7 @@ fn any_declarations() -> impl Strategy<Value = Arc<Declarations>> {
 proptest! {
     #[test]
     fn updated_declared_catalog_equals_new_one(
-        steps in proptest::collection::vec((proptest::collection::vec(change(), 1..8), proptest::option::weighted(0.3, any_declarations())), 1..8),
+        steps in vec((vec(change(), 1..8), proptest::option::weighted(0.3, any_declarations())), 1..8),
         first in any_declarations(),
     ) {
         let mut tree = Tree::default();
@@ -495,12 +400,11 @@ proptest! {
 
     #[test]
     fn declared_locks_and_queues_have_consistent_views(
-        changes in proptest::collection::vec(change(), 0..40),
+        changes in vec(change(), 0..40),
         declarations in any_declarations(),
     ) {
-        let mut tree = Tree::default();
-        changes.iter().for_each(|change| apply(&mut tree, change));
-        let revision = revision(tree, declarations);
+        let tree = tree_of(&changes);
+        let revision = declared_revision(tree, declarations);
         assert_counts_match_members(&revision);
         for declaration in revision.declarations().iter() {
             let trial = views::trial(&revision, DeclaredRecipe::new(declaration.clone()).unwrap(), String::new()).unwrap();

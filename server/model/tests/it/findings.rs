@@ -3,33 +3,14 @@
 use std::sync::Arc;
 
 use zooscope_model::{Revision, plan, views};
-use zooscope_protocol::{Action, ClientInfo, Finding, FindingSubject, Severity, Target, Timestamp};
+use zooscope_protocol::{Action, ClientInfo, FindingSubject, Severity, Target, Timestamp};
 
-use crate::fixture::Fixture;
-use crate::test_tree::{TestTree, after_seconds, at, client_report, guid, hex};
-
-pub(crate) fn findings(revision: &Revision) -> Vec<Finding> {
-    views::findings(revision, None, usize::MAX).rows
-}
-
-/// The only finding of a code, if there is one.
-pub(crate) fn find(revision: &Revision, code: &str) -> Option<Finding> {
-    let mut found = views::findings(revision, Some(code), usize::MAX).rows;
-    assert!(found.len() < 2, "{found:?}");
-    found.pop()
-}
-
-pub(crate) fn expect_finding(revision: &Revision, code: &str) -> Finding {
-    find(revision, code).unwrap_or_else(|| panic!("no {code} in {:?}", findings(revision)))
-}
-
-/// The path of a child, by the order of creation.
-pub(crate) fn nth_child(zk: &TestTree, directory: &str, index: usize) -> String {
-    let znode = zk.tree.get(&at(directory)).unwrap();
-    let mut names: Vec<_> = znode.children().map(|(name, child)| (child.stat().czxid, name)).collect();
-    names.sort_unstable();
-    format!("{directory}/{}", names[index].1)
-}
+use crate::fixture::{Fixture, fixture};
+use crate::support::{
+    after_seconds, assert_contains, at, client_report, expect_finding, find, findings, framed, lock_at,
+    with_tree,
+};
+use crate::test_tree::{TestTree, guid, hex};
 
 #[test]
 fn recorded_trees_have_no_false_findings() {
@@ -41,7 +22,7 @@ fn recorded_trees_have_no_false_findings() {
         ("kazoo-2.11-lock-self-deadlock", "self_wait"),
     ];
     for file in Fixture::files() {
-        let revision = one_second_later(Fixture::named(&file).revision);
+        let revision = one_second_later(fixture(&file));
         let codes: Vec<String> = findings(&revision)
             .into_iter()
             // The clients waited until the tree was recorded.
@@ -52,6 +33,10 @@ fn recorded_trees_have_no_false_findings() {
             expected.iter().filter(|(name, _)| *name == file).map(|(_, code)| *code).collect();
         assert_eq!(codes, expected, "{file}: {:?}", findings(&revision));
     }
+}
+
+fn tick_after(revision: &Revision, seconds: i64) -> Revision {
+    revision.tick(Timestamp(revision.at.0 + seconds * 1_000)).unwrap()
 }
 
 /// Adds contenders to a kazoo lock and removes them.
@@ -66,10 +51,7 @@ fn add_past_contenders(zk: &mut TestTree, lock: &str, times: u32) {
 /// The revision one second later, or the same one if its findings do not depend on the time.
 fn one_second_later(revision: Revision) -> Revision {
     views::findings(&revision, None, 0);
-    match revision.tick(Timestamp(revision.at.0 + 1_000)) {
-        Some(next) => next,
-        None => revision,
-    }
+    revision.tick(Timestamp(revision.at.0 + 1_000)).unwrap_or(revision)
 }
 
 #[test]
@@ -86,22 +68,18 @@ fn long_held_lock_is_reported_by_thresholds() {
     zk.kazoo("/m", &[1, 2]);
     let now = zk.revision();
     let severity = |seconds: i64| {
-        let later = now.tick(Timestamp(now.at.0 + seconds * 1_000)).unwrap();
+        let later = tick_after(&now, seconds);
         find(&later, "held_long").map(|finding| finding.severity)
     };
     assert_eq!(severity(50), None);
     assert_eq!(severity(65), Some(Severity::Info));
     assert_eq!(severity(305), Some(Severity::Warn));
     assert_eq!(severity(605), Some(Severity::Critical));
-    let sentences = [100, 101].map(|seconds| {
-        expect_finding(&now.tick(Timestamp(now.at.0 + seconds * 1_000)).unwrap(), "held_long").sentence
-    });
+    let sentences =
+        [100, 101].map(|seconds| expect_finding(&tick_after(&now, seconds), "held_long").sentence);
     assert_eq!(sentences[0], sentences[1], "the sentence does not change every second");
-    assert!(
-        sentences[0].contains("in its queue since"),
-        "the console did not see it acquire: {}",
-        sentences[0]
-    );
+    // The console did not see it acquire.
+    assert_contains(&sentences[0], "in its queue since");
 }
 
 #[test]
@@ -113,8 +91,8 @@ fn long_waiter_is_reported_but_no_candidate() {
         zk.ephemeral(&format!("/e/n_{number:010}"), 3 + number);
     }
     let now = zk.revision();
-    assert_eq!(find(&now.tick(Timestamp(now.at.0 + 5_000)).unwrap(), "waiting_long"), None);
-    let later = now.tick(Timestamp(now.at.0 + 40_000)).unwrap();
+    assert_eq!(find(&tick_after(&now, 5), "waiting_long"), None);
+    let later = tick_after(&now, 40);
     let finding = expect_finding(&later, "waiting_long");
     assert_eq!((finding.severity, &finding.about), (Severity::Warn, &FindingSubject::Lock(at("/l"))));
     assert!(finding.sentence.contains("0x0000000000000002"));
@@ -151,11 +129,11 @@ fn long_leadership_is_not_critical() {
             i64::from(number) + 1,
         );
     }
-    assert_eq!(findings(&zk.revision().tick(Timestamp(zk.now().0 + 700_000)).unwrap()), []);
+    assert_eq!(findings(&tick_after(&zk.revision(), 700)), []);
     for contend in [TestTree::kazoo, TestTree::curator] {
         let mut zk = TestTree::default();
         contend(&mut zk, "/l", &[1, 2]);
-        let found = findings(&zk.revision().tick(Timestamp(zk.now().0 + 700_000)).unwrap());
+        let found = findings(&tick_after(&zk.revision(), 700));
         assert_eq!(found.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warn; 2]);
         assert!(
             found.iter().all(|finding| finding.sentence.ends_with("This is normal for a leader election."))
@@ -165,7 +143,7 @@ fn long_leadership_is_not_critical() {
     for path in ["/app/locks/billing", "/app/billing-lock"] {
         let mut zk = TestTree::default();
         zk.kazoo(path, &[1, 2]);
-        let found = findings(&zk.revision().tick(Timestamp(zk.now().0 + 700_000)).unwrap());
+        let found = findings(&tick_after(&zk.revision(), 700));
         assert_eq!(found.iter().map(|finding| finding.severity).max(), Some(Severity::Critical));
         assert!(found.iter().all(|finding| !finding.sentence.contains("election")), "{found:?}");
     }
@@ -173,9 +151,7 @@ fn long_leadership_is_not_critical() {
     let mut zk = TestTree::default();
     add_past_contenders(&mut zk, "/l", 10);
     zk.kazoo("/l", &[1, 2]);
-    let after = |seconds: i64| {
-        expect_finding(&zk.revision().tick(Timestamp(zk.now().0 + seconds * 1_000)).unwrap(), "held_long")
-    };
+    let after = |seconds: i64| expect_finding(&tick_after(&zk.revision(), seconds), "held_long");
     assert_eq!((after(700).severity, after(40_000).severity), (Severity::Critical, Severity::Warn));
     assert!(after(700).sentence.ends_with("Other clients are waiting."));
 }
@@ -192,7 +168,7 @@ fn disconnected_holder_is_reported_with_its_end() {
     assert_eq!((finding_with(None), finding_with(Some(true))), (None, None));
     let finding = finding_with(Some(false)).unwrap();
     assert_eq!(finding.severity, Severity::Info);
-    assert!(finding.sentence.contains("1970-01-01 00:00:00 UTC"), "{}", finding.sentence);
+    assert_contains(&finding.sentence, "1970-01-01 00:00:00 UTC");
 }
 
 #[test]
@@ -210,7 +186,7 @@ fn old_persistent_lease_is_possibly_abandoned() {
     // Only the time changes, and nobody waits.
     let later = revision.tick(Timestamp(zk.now().0 + 60_000)).unwrap();
     let finding = expect_finding(&later, "possibly_abandoned");
-    let lease = views::lock(&later, &at("/s"), 9).unwrap().holders.remove(0);
+    let lease = lock_at(&later, "/s").holders.remove(0);
     assert_eq!((finding.severity, &finding.members), (Severity::Info, &vec![lease.path.clone()]));
     assert!(
         finding.sentence.starts_with(&format!("m0 has held a persistent lease since {:#}", lease.created))
@@ -221,7 +197,7 @@ fn old_persistent_lease_is_possibly_abandoned() {
     let abandoned: Vec<_> =
         findings(&zk.revision()).into_iter().filter(|finding| finding.code == "possibly_abandoned").collect();
     assert_eq!(abandoned.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warn; 2]);
-    let target = Target { path: lease.path, czxid: lease.czxid, version: lease.version, session: None };
+    let target = Target::from(&lease);
     let plan = plan(&zk.revision(), "c", &Action::Release(target)).unwrap();
     assert!(plan.effects.iter().any(|effect| effect.code == "next_holder"), "{:?}", plan.effects);
     assert!(plan.warnings.iter().any(|warning| warning.code == "persistent_holder"), "{:?}", plan.warnings);
@@ -235,7 +211,7 @@ fn left_over_directories_are_counted_in_one_finding() {
         zk.kazoo(&format!("/locks/{lock:03}"), &[1]);
     }
     for lock in 0..55 {
-        let name = nth_child(&zk, &format!("/locks/{lock:03}"), 0);
+        let name = zk.nth_child(&format!("/locks/{lock:03}"), 0);
         zk.delete(&name);
     }
     zk.kazoo("/locks/100", &[1, 2]);
@@ -247,7 +223,7 @@ fn left_over_directories_are_counted_in_one_finding() {
         (finding.severity, &finding.about),
         (Severity::Info, &FindingSubject::Directory(at("/locks")))
     );
-    assert!(finding.sentence.contains("55 empty directories"), "{}", finding.sentence);
+    assert_contains(&finding.sentence, "55 empty directories");
     for lock in 0..60 {
         zk.dir(&format!("/plain/{lock:03}"));
     }
@@ -258,21 +234,14 @@ fn left_over_directories_are_counted_in_one_finding() {
     );
 }
 
-fn frame(text: &str) -> Vec<u8> {
-    let mut data = vec![0, 1, 0, 1, 1, 0, 0, 0, u8::try_from(text.len()).unwrap()];
-    data.extend(text.bytes());
-    data.push(2);
-    data
-}
-
-fn put(zk: &mut TestTree, number: u32, text: &str) {
-    zk.create(&format!("/q/queue-{number:010}"), 0, &frame(text));
+fn put(zk: &mut TestTree, number: u32) {
+    zk.create(&format!("/q/queue-{number:010}"), 0, &framed(b"job"));
 }
 
 #[test]
 fn stalled_queue_has_no_consumer() {
     let mut zk = TestTree::default();
-    (0..3).for_each(|number| put(&mut zk, number, "job"));
+    (0..3).for_each(|number| put(&mut zk, number));
     let now = after_seconds(zk.revision(), 290);
     assert_eq!(find(&now, "no_consumer"), None);
     let now = after_seconds(now, 15);
@@ -286,19 +255,19 @@ fn stalled_queue_has_no_consumer() {
 
     let mut moving = after_seconds(zk.revision(), 290);
     zk.delete("/q/queue-0000000000");
-    moving = moving.next(zk.tree.clone(), moving.info.clone(), moving.at);
+    moving = with_tree(&moving, zk.tree.clone());
     assert_eq!(find(&after_seconds(moving, 60), "no_consumer"), None, "an item left a minute ago");
 }
 
 #[test]
 fn first_item_that_stays_is_stuck() {
     let mut zk = TestTree::default();
-    (0..3).for_each(|number| put(&mut zk, number, "job"));
+    (0..3).for_each(|number| put(&mut zk, number));
     let mut now = after_seconds(zk.revision(), 200);
     assert_eq!(find(&after_seconds(now, 200), "stuck_head"), None, "the other items stay too");
     now = after_seconds(zk.revision(), 200);
     zk.delete("/q/queue-0000000001");
-    now = now.next(zk.tree.clone(), now.info.clone(), now.at);
+    now = with_tree(&now, zk.tree.clone());
     let now = after_seconds(now, 110);
     assert!(
         expect_finding(&now, "stuck_head").sentence.starts_with("queue-0000000000 has been the first item")
@@ -312,10 +281,10 @@ fn taken_first_item_is_not_stuck() {
     zk.ephemeral("/q/taken/entry-100-0000000000", 7);
     let now = after_seconds(zk.revision(), 100);
     zk.delete("/q/entries/entry-100-0000000001");
-    let now = after_seconds(now.next(zk.tree.clone(), now.info.clone(), now.at), 310);
+    let now = after_seconds(with_tree(&now, zk.tree.clone()), 310);
     assert_eq!(find(&now, "stuck_head"), None);
     zk.delete("/q/taken/entry-100-0000000000");
-    let now = now.next(zk.tree.clone(), now.info.clone(), now.at);
+    let now = with_tree(&now, zk.tree.clone());
     assert!(find(&now, "stuck_head").is_some(), "its consumer is gone, and it is still the first");
 }
 
@@ -331,11 +300,11 @@ fn stalled_clickhouse_queue_has_advice() {
     }
     let now = after_seconds(zk.revision(), 100);
     zk.delete("/t/replicas/r/queue/queue-0000000001");
-    let now = after_seconds(now.next(zk.tree.clone(), now.info.clone(), now.at), 350);
+    let now = after_seconds(with_tree(&now, zk.tree.clone()), 350);
     for code in ["no_consumer", "stuck_head"] {
         let finding = expect_finding(&now, code);
         assert_eq!(finding.severity, Severity::Info);
-        assert!(finding.sentence.contains("Use SYSTEM SYNC REPLICA"), "{}", finding.sentence);
+        assert_contains(&finding.sentence, "Use SYSTEM SYNC REPLICA");
         assert!(
             !finding.sentence.contains("Start a consumer")
                 && !finding.sentence.contains("move it to the end")
@@ -346,14 +315,14 @@ fn stalled_clickhouse_queue_has_advice() {
 #[test]
 fn orphaned_mark_is_reported_when_it_stays() {
     let mut zk = TestTree::default();
-    (0..2).for_each(|number| put(&mut zk, number, "job"));
+    (0..2).for_each(|number| put(&mut zk, number));
     zk.ephemeral("/q-locks/queue-0000000000", 7);
     let now = zk.revision();
     let queue = views::queue(&now, &at("/q")).unwrap();
     assert_eq!((queue.in_flight, queue.consumers), (Some(1), Some(1)));
     // Curator's consumer deletes the item, and then its mark.
     zk.delete("/q/queue-0000000000");
-    let deleted = now.next(zk.tree.clone(), now.info.clone(), now.at);
+    let deleted = with_tree(&now, zk.tree.clone());
     assert_eq!(find(&after_seconds(now, 9), "taken_orphan"), None);
     assert_eq!(
         (find(&deleted, "taken_orphan"), find(&after_seconds(deleted, 4), "taken_orphan")),
@@ -363,7 +332,7 @@ fn orphaned_mark_is_reported_when_it_stays() {
     assert_eq!(expect_finding(&later, "taken_orphan").members, [at("/q-locks/queue-0000000000")]);
     zk.delete("/q-locks/queue-0000000000");
     zk.ephemeral("/q-locks/queue-0000000000", 8);
-    let marked_again = later.next(zk.tree.clone(), later.info.clone(), later.at);
+    let marked_again = with_tree(&later, zk.tree.clone());
     assert_eq!(find(&marked_again, "taken_orphan"), None, "it is a new mark");
     // An empty directory with such a name may be an unrelated mutex.
     zk.delete("/q-locks/queue-0000000000");
@@ -376,7 +345,7 @@ fn persistent_hive_lock_is_not_reported() {
     let mut zk = TestTree::default();
     let data = b"hive_1:1795473142000:IMPLICIT:select 1:10.0.0.5";
     zk.create("/hive_zookeeper_namespace/db/t/LOCK-SHARED-0000000000", 0, data);
-    assert_eq!(views::lock(&zk.revision(), &at("/hive_zookeeper_namespace/db/t"), 9).unwrap().held_by, 1);
+    assert_eq!(lock_at(&zk.revision(), "/hive_zookeeper_namespace/db/t").held_by, 1);
     assert_eq!(findings(&zk.revision()), []);
 }
 
@@ -401,9 +370,9 @@ fn item_of_disconnected_consumer_is_reported() {
 #[test]
 fn growing_item_name_is_reported() {
     let mut zk = TestTree::default();
-    put(&mut zk, 0, "job");
+    put(&mut zk, 0);
     assert_eq!(findings(&zk.revision()), []);
-    zk.create("/q/queue-00000000010000000002", 0, &frame("job"));
+    zk.create("/q/queue-00000000010000000002", 0, &framed(b"job"));
     let finding = expect_finding(&zk.revision(), "growing_name");
     assert!(finding.sentence.contains("CURATOR-56"));
     assert_eq!(find(&zk.revision(), "foreign_child"), None, "it is reported once");
@@ -414,18 +383,14 @@ fn growing_item_name_is_reported() {
 
 #[test]
 fn semaphore_with_stalled_lease_is_wedged() {
-    let recorded = Fixture::tree("curator-5.7-semaphore-wedged");
+    let recorded = Fixture::load("curator-5.7-semaphore-wedged");
     let now = after_seconds(recorded.revision, 115);
     assert_eq!(find(&now, "wedged_semaphore"), None, "it may still be granted");
     let now = after_seconds(now, 10);
     assert_eq!(expect_finding(&now, "wedged_semaphore").severity, Severity::Critical);
     for file in ["curator-5.7-semaphore", "curator-5.7-semaphore-mutex", "curator-5.7-semaphore-sharedcount"]
     {
-        assert_eq!(
-            find(&after_seconds(Fixture::tree(file).revision, 130), "wedged_semaphore"),
-            None,
-            "{file}"
-        );
+        assert_eq!(find(&after_seconds(fixture(file), 130), "wedged_semaphore"), None, "{file}");
     }
 }
 
@@ -440,9 +405,9 @@ fn working_semaphore_is_not_wedged() {
     assert_eq!(find(&now, "wedged_semaphore"), None);
     // A lease is returned, and the waiter gets it.
     zk.delete(&format!("/s/leases/_c_{}-lease-0000000000", guid(1)));
-    let returned = now.next(zk.tree.clone(), now.info.clone(), now.at);
+    let returned = with_tree(&now, zk.tree.clone());
     zk.delete(&format!("/s/locks/_c_{}-lock-0000000000", guid(3)));
-    let granted = returned.next(zk.tree.clone(), returned.info.clone(), returned.at);
+    let granted = with_tree(&returned, zk.tree.clone());
     assert!(granted.tick(Timestamp(granted.at.0 + 200_000)).is_none_or(|later| findings(&later).is_empty()));
 }
 

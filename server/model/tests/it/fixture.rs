@@ -7,7 +7,9 @@ use std::sync::Arc;
 use base64::Engine as _;
 use serde_json::Value;
 use zooscope_model::{Record, Revision, Tree};
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Stat, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
+
+use crate::support::{at, live_revision};
 
 /// A recorded tree with the reports of its clients.
 #[derive(Debug)]
@@ -19,57 +21,23 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
-    /// A recording of a recipe.
-    pub(crate) fn tree(name: &str) -> Self {
-        Self::read(&format!("trees/{name}.json"))
-    }
-
-    /// A recording without a lock or queue that clients use.
-    pub(crate) fn not_lock(name: &str) -> Self {
-        Self::read(&format!("not-locks/{name}.json"))
-    }
-
-    /// A recording of either kind.
-    pub(crate) fn named(name: &str) -> Self {
-        if fixtures().join(format!("trees/{name}.json")).exists() {
-            Self::tree(name)
-        } else {
-            Self::not_lock(name)
-        }
-    }
-
     /// The names of all recordings.
     pub(crate) fn files() -> Vec<String> {
-        let folders = ["trees", "not-locks"].map(|folder| fixtures().join(folder));
-        let files = folders.iter().flat_map(|folder| std::fs::read_dir(folder).unwrap());
+        let files = folders().into_iter().flat_map(|folder| std::fs::read_dir(folder).unwrap());
         files.map(|file| file.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned()).collect()
     }
 
-    fn read(file: &str) -> Self {
-        let text = std::fs::read_to_string(fixtures().join(file)).unwrap();
+    pub(crate) fn load(name: &str) -> Self {
+        // Shown if the test fails.
+        println!("fixture {name}");
+        let read = |folder: &PathBuf| std::fs::read_to_string(folder.join(format!("{name}.json"))).ok();
+        let text = folders().iter().find_map(read).unwrap();
         let recording: Value = serde_json::from_str(&text).unwrap();
-        let mut nodes: Vec<(ZnodePath, Record)> = recording["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|node| (path(&node["path"]), record(node)))
-            .collect();
-        nodes.sort_by(|(a, _), (b, _)| a.cmp(b));
         let mut tree = Tree::default();
-        for (path, record) in nodes {
-            for ancestor in ancestors(&path) {
-                if tree.get(&ancestor).is_none() {
-                    tree.put(
-                        &ancestor,
-                        Record { stat: Stat::default(), data: Arc::from([]), readable: true },
-                    );
-                }
-            }
-            tree.put(&path, record);
+        for node in recording["nodes"].as_array().unwrap() {
+            tree.put_with_ancestors(&at(node["path"].as_str().unwrap()), record(node));
         }
-        let at = Timestamp(recording["captured_ms"].as_i64().unwrap());
-        let revision =
-            Revision::first(info(ClusterStatus::Scanning), at).next(tree, info(ClusterStatus::Live), at);
+        let revision = live_revision(tree, Timestamp(recording["captured_ms"].as_i64().unwrap()));
         Self { revision, expected: recording["expect"].clone() }
     }
 
@@ -81,39 +49,18 @@ impl Fixture {
         assert_eq!(found, expected, "{key}");
     }
 
-    /// Checks that these paths are expected in this order.
-    #[track_caller]
-    pub(crate) fn assert_order(&self, key: &str, found: &[&ZnodePath]) {
-        assert_eq!(found.iter().map(|path| path.as_str()).collect::<Vec<_>>(), self.texts(key), "{key}");
-    }
-
-    /// Checks that these texts are expected in this order.
-    #[track_caller]
-    pub(crate) fn assert_texts(&self, key: &str, found: &[String]) {
-        assert_eq!(found, self.texts(key), "{key}");
-    }
-
-    fn texts(&self, key: &str) -> Vec<&str> {
+    pub(crate) fn texts(&self, key: &str) -> Vec<&str> {
         self.expected[key].as_array().unwrap().iter().map(|text| text.as_str().unwrap()).collect()
     }
 }
 
-pub(crate) fn info(status: ClusterStatus) -> ClusterInfo {
-    ClusterInfo { name: "recorded".to_owned(), status, ..ClusterInfo::default() }
+pub(crate) fn fixture(name: &str) -> Revision {
+    Fixture::load(name).revision
 }
 
-fn fixtures() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures")
-}
-
-fn ancestors(path: &ZnodePath) -> Vec<ZnodePath> {
-    let mut ancestors: Vec<_> = std::iter::successors(path.parent(), ZnodePath::parent).collect();
-    ancestors.reverse();
-    ancestors
-}
-
-fn path(value: &Value) -> ZnodePath {
-    ZnodePath::parse(value.as_str().unwrap()).unwrap()
+fn folders() -> [PathBuf; 2] {
+    ["trees", "not-locks"]
+        .map(|name| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name))
 }
 
 fn record(node: &Value) -> Record {
@@ -124,7 +71,7 @@ fn record(node: &Value) -> Record {
     };
     let hex = |key: &str| {
         let text = node[key].as_str().unwrap().trim_start_matches("0x");
-        i64::from_ne_bytes(u64::from_str_radix(text, 16).unwrap().to_ne_bytes())
+        u64::from_str_radix(text, 16).unwrap().cast_signed()
     };
     let number = |key: &str| i32::try_from(node[key].as_i64().unwrap()).unwrap();
     let time = |key: &str| Timestamp(node[key].as_i64().unwrap());

@@ -6,22 +6,24 @@ use zooscope_model::{Revision, unchecked_locks};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::remedy::RemedyKind;
-use zooscope_protocol::{Action, RefusalCode, SessionId, Target, Timestamp, ZnodePath};
+use zooscope_protocol::{Action, RefusalCode, SessionId, Timestamp, ZnodePath};
 
-use crate::declared::{declaration, declarations};
-use crate::findings::{expect_finding, find, findings, nth_child};
-use crate::remedies::{codes, evict, release, remedy, with_report};
-use crate::test_tree::{TestTree, at, watches};
+use crate::remedies::{evict, release, remedy};
+use crate::support::{
+    Watches, at, codes, declaration, declarations, expect_finding, find, findings, target, watches,
+    with_report,
+};
+use crate::test_tree::TestTree;
 
 /// A lock with three contenders, and their paths. By the layout the first one holds.
 fn contenders() -> (Revision, [String; 3]) {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
-    (zk.revision(), [0, 1, 2].map(|index| nth_child(&zk, "/l", index)))
+    (zk.revision(), [0, 1, 2].map(|index| zk.nth_child("/l", index)))
 }
 
 /// The revision after two reports of the servers.
-fn with_reports(revision: &Revision, first: &[(&str, &[i64])], second: &[(&str, &[i64])]) -> Revision {
+fn with_reports(revision: &Revision, first: Watches<'_>, second: Watches<'_>) -> Revision {
     let now = with_report(revision, watches(revision, "/l", 2, first));
     with_report(&now, watches(revision, "/l", 4, second))
 }
@@ -37,7 +39,7 @@ fn outcome(now: &Revision, holder: &str) -> Result<Vec<String>, RefusalCode> {
 fn release_is_refused_when_holder_waits() {
     let (now, [first, second, third]) = contenders();
     // In this lock the newest contender holds, and each other one waits for the next.
-    let newest_first: &[(&str, &[i64])] = &[(&second, &[1]), (&third, &[2])];
+    let newest_first: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
     let now = with_reports(&now, newest_first, newest_first);
     assert_eq!(outcome(&now, &first), Err(RefusalCode::HolderWaits));
     assert_eq!(remedy(&now, &at("/l"), RemedyKind::Release).code, Some(RefusalCode::HolderWaits));
@@ -55,7 +57,7 @@ fn release_is_refused_when_holder_waits() {
 fn leftover_watch_of_holder_is_not_a_wait() {
     let (now, [first, second, _]) = contenders();
     // Another thread of the holder's client waited for the second contender and timed out.
-    let watched: &[(&str, &[i64])] = &[(&first, &[2]), (&second, &[3, 1])];
+    let watched: Watches<'_> = &[(&first, &[2]), (&second, &[3, 1])];
     assert_eq!(outcome(&with_reports(&now, watched, watched), &first), Ok(vec![]));
 }
 
@@ -63,16 +65,16 @@ fn leftover_watch_of_holder_is_not_a_wait() {
 fn session_with_several_contenders_is_not_compared() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 1]);
-    let [first, second] = [0, 1].map(|index| nth_child(&zk, "/l", index));
-    let watched: &[(&str, &[i64])] = &[(&second, &[1])];
+    let [first, second] = [0, 1].map(|index| zk.nth_child("/l", index));
+    let watched: Watches<'_> = &[(&second, &[1])];
     assert_eq!(outcome(&with_reports(&zk.revision(), watched, watched), &first), Ok(vec![]));
 }
 
 #[test]
 fn one_report_does_not_refuse_release() {
     let (now, [first, second, third]) = contenders();
-    let in_order: &[(&str, &[i64])] = &[(&first, &[2]), (&second, &[3])];
-    let reversed: &[(&str, &[i64])] = &[(&second, &[1]), (&third, &[2])];
+    let in_order: Watches<'_> = &[(&first, &[2]), (&second, &[3])];
+    let reversed: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
     assert_eq!(outcome(&with_reports(&now, reversed, in_order), &first), Ok(vec![]));
     let pending = with_reports(&now, in_order, reversed);
     assert_eq!(outcome(&pending, &first), Ok(vec!["holder_unchecked".to_owned()]));
@@ -102,28 +104,24 @@ fn only_contended_locks_need_watches() {
     zk.kazoo("/other", &[1, 3]);
     zk.kazoo("/alone", &[1]);
     let now = zk.revision();
-    let target = |lock: &str| {
-        let path = at(&nth_child(&zk, lock, 0));
-        let stat = now.tree.get(&path).unwrap().stat();
-        Action::Release(Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() })
-    };
+    let release_of = |lock: &str| Action::Release(target(&now, &zk.nth_child(lock, 0)));
     let unchecked = |now: &Revision, action: &Action, oldest: Timestamp| -> Vec<ZnodePath> {
         unchecked_locks(now, action, oldest).into_iter().collect()
     };
-    assert_eq!(unchecked(&now, &target("/l"), now.at), [at("/l")]);
-    assert_eq!(unchecked(&now, &target("/alone"), now.at), []);
+    assert_eq!(unchecked(&now, &release_of("/l"), now.at), [at("/l")]);
+    assert_eq!(unchecked(&now, &release_of("/alone"), now.at), []);
     let evict = Action::Evict(SessionTarget { session: SessionId(1) });
     assert_eq!(unchecked(&now, &evict, now.at), [at("/l"), at("/other")]);
 
-    let first = nth_child(&zk, "/l", 0);
+    let first = zk.nth_child("/l", 0);
     let later = with_report(&now, watches(&now, "/l", 2, &[(&first, &[2])]));
-    assert_eq!(unchecked(&later, &target("/l"), later.at), []);
+    assert_eq!(unchecked(&later, &release_of("/l"), later.at), []);
     assert_eq!(
-        unchecked(&later, &target("/l"), Timestamp(later.at.0 + 1)),
+        unchecked(&later, &release_of("/l"), Timestamp(later.at.0 + 1)),
         [at("/l")],
         "the report is too old"
     );
     // The second contender was created during the report, so it may not have set its watch yet.
     let early = with_report(&now, watches(&now, "/l", -5, &[]));
-    assert_eq!(unchecked(&early, &target("/l"), Timestamp(0)), [at("/l")]);
+    assert_eq!(unchecked(&early, &release_of("/l"), Timestamp(0)), [at("/l")]);
 }

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zooscope_model::{DeclaredRecipe, Record, Revision, Tree, view_content};
+use zooscope_model::{DeclaredRecipe, Record, Tree, view_content};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
-use zooscope_protocol::{ClusterStatus, Content, Declaration, Stat, Timestamp, View, ZnodePath, Zxid};
+use zooscope_protocol::{Content, Declaration, Stat, View, Zxid};
 
-use crate::declared::{declaration, declarations};
-use crate::fixture::info;
+use crate::declared::declared_revision;
+use crate::support::{at, declaration, declarations, record};
 
 fn is_refused(change: impl Fn(&mut Declaration)) -> bool {
     let mut recipe = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
@@ -54,29 +54,15 @@ fn large_regular_expressions_are_refused() {
 /// A tree with one member in `/d`.
 fn tree_with_member(name: &str, data: &[u8]) -> Tree {
     let mut tree = Tree::default();
-    for (number, (at, owner, data)) in
-        [("/d", 0, &b""[..]), (&format!("/d/{name}"), 7, data)].into_iter().enumerate()
-    {
-        let stat = Stat {
-            czxid: Zxid(i64::try_from(number).unwrap() + 1),
-            ephemeral_owner: owner,
-            data_length: i32::try_from(data.len()).unwrap(),
-            ..Stat::default()
-        };
-        let path = ZnodePath::parse(at).unwrap();
-        tree.put(&path, Record { stat, data: Arc::from(data), readable: true });
-    }
+    tree.put_with_ancestors(&at(&format!("/d/{name}")), record(2, 7, data));
     tree
 }
 
 /// The view of `/d` with a declaration.
 fn view(tree: Tree, declaration: &Declaration) -> Content {
-    let at = Timestamp(1_000_000);
-    let first = Revision::first(info(ClusterStatus::Scanning), at)
-        .with_declarations(declarations([declaration.clone()]), at);
-    let revision = first.next(tree, info(ClusterStatus::Live), at);
+    let revision = declared_revision(tree, declarations([declaration.clone()]));
     view_content(&revision, &View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 });
-    view_content(&revision, &View::Lock { path: ZnodePath::parse("/d").unwrap() })
+    view_content(&revision, &View::Lock { path: at("/d") })
 }
 
 #[test]
@@ -147,7 +133,7 @@ fn large_declared_lock_is_shown_quickly() {
     for number in 0..100_000 {
         let stat =
             Stat { czxid: Zxid(number + 10), ephemeral_owner: 7, data_length: 4_000, ..Stat::default() };
-        let path = ZnodePath::parse(&format!("/d/n-{}", number + 2)).unwrap();
+        let path = at(&format!("/d/n-{}", number + 2));
         tree.put(&path, Record { stat, data: data.clone(), readable: true });
     }
     let start = Instant::now();

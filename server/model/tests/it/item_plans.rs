@@ -1,26 +1,14 @@
 //! Plans for items of recorded queues: their steps and refusals.
 
-use zooscope_model::{Record, Revision, Tree, plan, views};
+use zooscope_model::{Revision, Tree, views};
+use zooscope_protocol::action::ReturnPosition::{Same, Tail};
 use zooscope_protocol::action::{Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, ReturnPosition};
 use zooscope_protocol::{
-    Action, Bytes, ClientInfo, Item, Plan, Refusal, RefusalCode, SessionId, Step, Target, Timestamp,
-    ZnodePath, Zxid,
+    Action, Bytes, ClientInfo, Item, Plan, RefusalCode, SessionId, Step, Target, Timestamp, ZnodePath, Zxid,
 };
 
-use crate::fixture::{Fixture, info};
-use crate::test_tree::{at, client_report};
-
-pub(crate) fn item(revision: &Revision, queue: &str, index: usize) -> Item {
-    views::items(revision, &at(queue), index, 1).unwrap().remove(0)
-}
-
-pub(crate) fn target(item: &Item) -> Target {
-    Target::from(item)
-}
-
-pub(crate) fn try_plan(revision: &Revision, action: &Action) -> Result<Plan, RefusalCode> {
-    plan(revision, "demo", action).map_err(|refusal: Refusal| refusal.code)
-}
+use crate::fixture::fixture;
+use crate::support::{at, client_report, codes, item, record, try_plan, with_tree};
 
 fn requeue(
     revision: &Revision,
@@ -28,7 +16,7 @@ fn requeue(
     index: usize,
     change: impl Fn(&mut Requeue),
 ) -> Result<Plan, RefusalCode> {
-    let mut requeue = Requeue::from(target(&item(revision, queue, index)));
+    let mut requeue = Requeue::from(Target::from(&item(revision, queue, index)));
     change(&mut requeue);
     try_plan(revision, &Action::Requeue(requeue))
 }
@@ -39,32 +27,20 @@ fn head(revision: &Revision, queue: &str, index: usize) -> Result<Step, RefusalC
 }
 
 fn prefix(plan: &Plan) -> &str {
-    plan.steps
-        .iter()
-        .rev()
-        .find_map(|step| match step {
-            Step::Move { prefix, .. } | Step::Create { prefix, .. } => Some(prefix.name()),
-            _ => None,
-        })
-        .unwrap()
-}
-
-fn codes(messages: &[zooscope_protocol::PlanMessage]) -> Vec<&str> {
-    messages.iter().map(|message| message.code.as_str()).collect()
+    let Some(Step::Move { prefix, .. }) = plan.steps.last() else { panic!("{:?}", plan.steps) };
+    prefix.name()
 }
 
 /// The next revision, with one more znode.
 fn with_znode(revision: &Revision, path: &str, czxid: i64, data: &[u8]) -> Revision {
     let mut tree: Tree = revision.tree.clone();
-    let mut stat = zooscope_protocol::Stat::default();
-    (stat.czxid, stat.data_length) = (Zxid(czxid), i32::try_from(data.len()).unwrap());
-    tree.put(&at(path), Record { stat, data: data.into(), readable: true });
-    revision.next(tree, info(zooscope_protocol::ClusterStatus::Live), revision.at)
+    tree.put(&at(path), record(czxid, 0, data));
+    with_tree(revision, tree)
 }
 
 #[test]
 fn requeue_to_head_lowers_number_or_priority() {
-    let kazoo = Fixture::tree("kazoo-2.11-queue").revision;
+    let kazoo = fixture("kazoo-2.11-queue");
     let queue = "/r/kazoo-2.11/queue";
     // The first item has another priority, so the item gets a lower one.
     let Step::Move { prefix, .. } = head(&kazoo, queue, 2).unwrap() else { panic!("expected a move") };
@@ -75,10 +51,10 @@ fn requeue_to_head_lowers_number_or_priority() {
     let Step::Rename { path, .. } = head(&more, queue, 1).unwrap() else { panic!("expected a new name") };
     assert_eq!(path.name(), "entry-050-0000000000");
 
-    let curator = Fixture::tree("curator-5.7-priority-queue").revision;
+    let curator = fixture("curator-5.7-priority-queue");
     let Step::Move { prefix, .. } = head(&curator, "/r/curator-5.7/pqueue", 3).unwrap() else { panic!() };
     assert_eq!(prefix.name(), "queue-0FFFFFFFC");
-    let delay = Fixture::tree("curator-5.7-delay-queue").revision;
+    let delay = fixture("curator-5.7-delay-queue");
     let Step::Move { prefix, .. } = head(&delay, "/r/curator-5.7/dqueue", 2).unwrap() else { panic!() };
     assert_eq!(prefix.name(), "queue-|1A20A70803D|");
     // No number is lower than 0.
@@ -87,7 +63,7 @@ fn requeue_to_head_lowers_number_or_priority() {
         ("curator-5.7-id-queue", "/r/curator-5.7/idqueue"),
         ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue"),
     ] {
-        assert_eq!(head(&Fixture::tree(file).revision, queue, 2), Err(RefusalCode::NotAllowed), "{file}");
+        assert_eq!(head(&fixture(file), queue, 2), Err(RefusalCode::NotAllowed), "{file}");
     }
 }
 
@@ -98,11 +74,11 @@ fn requeue_to_head_uses_number_before_first_item() {
         ("curator-5.7-id-queue", "/r/curator-5.7/idqueue", "queue-|order-17|0000000000"),
         ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", "qn-0000000000"),
     ] {
-        let recorded = Fixture::tree(file).revision;
+        let recorded = fixture(file);
         let first = item(&recorded, queue, 0).path;
         let mut tree = recorded.tree.clone();
         assert!(tree.remove(&first));
-        let moved = recorded.next(tree, recorded.info.clone(), recorded.at);
+        let moved = with_tree(&recorded, tree);
         let plan = requeue(&moved, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
         let Some(Step::Rename { path, .. }) = plan.steps.last() else { panic!("{file}: {:?}", plan.steps) };
         assert_eq!(path.name(), name, "{file}");
@@ -113,24 +89,21 @@ fn requeue_to_head_uses_number_before_first_item() {
 
 #[test]
 fn requeue_to_head_checks_mark_of_new_name() {
-    let recorded = Fixture::tree("kazoo-2.11-locking-queue").revision;
+    let recorded = fixture("kazoo-2.11-locking-queue");
     let queue = "/r/kazoo-2.11/lqueue";
     let plan = requeue(&recorded, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
-    let tried: Vec<&str> = plan
-        .steps
-        .iter()
-        .filter_map(|step| match step {
-            Step::TryLock { path } => Some(path.as_str()),
-            _ => None,
-        })
-        .collect();
+    let tried = plan.steps.iter().filter_map(|step| match step {
+        Step::TryLock { path } => Some(path.as_str()),
+        _ => None,
+    });
+    let tried: Vec<&str> = tried.collect();
     let taken = "/r/kazoo-2.11/lqueue/taken";
     assert_eq!(tried, [format!("{taken}/entry-010-0000000002"), format!("{taken}/entry-010-0000000000")]);
 }
 
 #[test]
 fn priority_and_time_are_written_like_the_recipe() {
-    let kazoo = Fixture::tree("kazoo-2.11-queue").revision;
+    let kazoo = fixture("kazoo-2.11-queue");
     let priority = |revision: &Revision, queue: &str, priority: i32| {
         requeue(revision, queue, 0, |requeue| requeue.priority = Some(priority))
             .map(|plan| prefix(&plan).to_owned())
@@ -138,7 +111,7 @@ fn priority_and_time_are_written_like_the_recipe() {
     assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", 7).as_deref(), Ok("entry-007-"));
     assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", 1000), Err(RefusalCode::BadRequest));
     assert_eq!(priority(&kazoo, "/r/kazoo-2.11/queue", -1), Err(RefusalCode::BadRequest));
-    let curator = Fixture::tree("curator-5.7-priority-queue").revision;
+    let curator = fixture("curator-5.7-priority-queue");
     for (number, name) in [
         (-3, "queue-0FFFFFFFD"),
         (0, "queue-100000000"),
@@ -147,10 +120,10 @@ fn priority_and_time_are_written_like_the_recipe() {
     ] {
         assert_eq!(priority(&curator, "/r/curator-5.7/pqueue", number).as_deref(), Ok(name));
     }
-    let simple = Fixture::tree("curator-5.7-simple-queue").revision;
+    let simple = fixture("curator-5.7-simple-queue");
     assert_eq!(priority(&simple, "/r/curator-5.7/simple-queue", 1), Err(RefusalCode::NotAllowed));
 
-    let delay = Fixture::tree("curator-5.7-delay-queue").revision;
+    let delay = fixture("curator-5.7-delay-queue");
     let due = |time: i64| {
         requeue(&delay, "/r/curator-5.7/dqueue", 2, |requeue| {
             requeue.not_before = Some(Due::At(Timestamp(time)));
@@ -176,7 +149,7 @@ fn give_back(
     to: ReturnPosition,
     force: bool,
 ) -> Result<Plan, RefusalCode> {
-    let target = target(&item(revision, queue, index));
+    let target = Target::from(&item(revision, queue, index));
     try_plan(revision, &Action::GiveBack(GiveBack { target, to, force }))
 }
 
@@ -196,18 +169,10 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             0x0100_0009_7ebb_00e4,
         ),
     ] {
-        let recorded = Fixture::tree(file).revision;
+        let recorded = fixture(file);
         let return_item = |revision: &Revision, to, force| give_back(revision, queue, 0, to, force);
-        assert_eq!(
-            return_item(&recorded, ReturnPosition::Same, false),
-            Err(RefusalCode::OwnerAlive),
-            "{file}: no report"
-        );
-        assert_eq!(
-            give_back(&recorded, queue, 1, ReturnPosition::Same, true),
-            Err(RefusalCode::NotTaken),
-            "{file}"
-        );
+        assert_eq!(return_item(&recorded, Same, false), Err(RefusalCode::OwnerAlive), "{file}: no report");
+        assert_eq!(give_back(&recorded, queue, 1, Same, true), Err(RefusalCode::NotTaken), "{file}");
         let with_connection = |connected| {
             let mut report =
                 client_report(session, ClientInfo { connected: Some(connected), ..ClientInfo::default() });
@@ -215,11 +180,11 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             recorded.with_session_report(report.into(), recorded.at)
         };
         assert_eq!(
-            return_item(&with_connection(true), ReturnPosition::Same, false),
+            return_item(&with_connection(true), Same, false),
             Err(RefusalCode::OwnerAlive),
             "{file}: the consumer is connected"
         );
-        let plan = return_item(&with_connection(false), ReturnPosition::Same, false).unwrap();
+        let plan = return_item(&with_connection(false), Same, false).unwrap();
         let item = item(&recorded, queue, 0).path;
         assert_eq!(
             plan.steps,
@@ -235,7 +200,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         assert_eq!(plan.confirm.expected, SessionId(session).last8());
         assert_eq!(plan.identities.len(), 2, "the item and the mark: {file}");
 
-        let forced = return_item(&with_connection(true), ReturnPosition::Tail, true).unwrap();
+        let forced = return_item(&with_connection(true), Tail, true).unwrap();
         let [Step::Touch { .. }, Step::Move { from, .. }, Step::Delete { .. }] = forced.steps.as_slice()
         else {
             panic!("{file}: {:?}", forced.steps)
@@ -245,13 +210,10 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         // An old report does not count.
         let stale = with_connection(false);
         let later = stale.next(stale.tree.clone(), stale.info.clone(), Timestamp(stale.at.0 + 60_000));
-        assert_eq!(return_item(&later, ReturnPosition::Same, false), Err(RefusalCode::OwnerAlive), "{file}");
+        assert_eq!(return_item(&later, Same, false), Err(RefusalCode::OwnerAlive), "{file}");
     }
-    let flat = Fixture::tree("curator-5.7-queue").revision;
-    assert_eq!(
-        give_back(&flat, "/r/curator-5.7/queue", 0, ReturnPosition::Same, true),
-        Err(RefusalCode::NotAllowed)
-    );
+    let flat = fixture("curator-5.7-queue");
+    assert_eq!(give_back(&flat, "/r/curator-5.7/queue", 0, Same, true), Err(RefusalCode::NotAllowed));
 }
 
 #[test]
@@ -260,79 +222,46 @@ fn new_item_is_named_and_framed_like_the_recipe() {
         let mut put =
             Put { queue: at(queue), data: Bytes(b"hi".to_vec()), priority: None, not_before: None, id: None };
         change(&mut put);
-        try_plan(&Fixture::tree(file).revision, &Action::Put(put)).map(|plan| {
+        try_plan(&fixture(file), &Action::Put(put)).map(|plan| {
             let Some(Step::Create { prefix, data, .. }) = plan.steps.last() else {
                 panic!("{:?}", plan.steps)
             };
             (prefix.as_str().to_owned(), data.0.clone())
         })
     };
-    let framed = b"\0\x01\0\x01\x01\0\0\0\x02hi\x02".to_vec();
-    let path = |text: &str| text.to_owned();
-    for (file, queue, change, expected) in [
-        (
-            "kazoo-2.11-queue",
-            "/r/kazoo-2.11/queue",
-            (|_| ()) as fn(&mut Put),
-            (path("/r/kazoo-2.11/queue/entry-100-"), b"hi".to_vec()),
-        ),
-        (
-            "kazoo-2.11-locking-queue",
-            "/r/kazoo-2.11/lqueue",
-            |put| put.priority = Some(5),
-            (path("/r/kazoo-2.11/lqueue/entries/entry-005-"), b"hi".to_vec()),
-        ),
-        (
-            "curator-5.7-queue",
-            "/r/curator-5.7/queue",
-            |_| (),
-            (path("/r/curator-5.7/queue/queue-"), framed.clone()),
-        ),
-        (
-            "curator-5.7-id-queue",
-            "/r/curator-5.7/idqueue",
-            |put| put.id = Some("a/b|c".into()),
-            (path("/r/curator-5.7/idqueue/queue-|a_b_c|"), framed.clone()),
-        ),
-        (
-            "curator-5.7-priority-queue",
-            "/r/curator-5.7/pqueue",
-            |put| put.priority = Some(-3),
-            (path("/r/curator-5.7/pqueue/queue-0FFFFFFFD"), framed.clone()),
-        ),
-        (
-            "curator-5.7-delay-queue",
-            "/r/curator-5.7/dqueue",
-            |put| put.not_before = Some(Due::At(Timestamp(1_795_471_474_750))),
-            (path("/r/curator-5.7/dqueue/queue-|1A20A70803E|"), framed.clone()),
-        ),
-        (
-            "curator-5.7-simple-queue",
-            "/r/curator-5.7/simple-queue",
-            |_| (),
-            (path("/r/curator-5.7/simple-queue/qn-"), b"hi".to_vec()),
-        ),
-    ] {
-        assert_eq!(put(file, queue, change), Ok(expected), "{file}");
-    }
+    let check = |file: &str, queue: &str, change: fn(&mut Put), prefix: &str, data: &[u8]| {
+        assert_eq!(put(file, queue, change), Ok((format!("{queue}/{prefix}"), data.to_vec())), "{file}");
+    };
+    let framed = b"\0\x01\0\x01\x01\0\0\0\x02hi\x02";
+    check("kazoo-2.11-queue", "/r/kazoo-2.11/queue", |_| (), "entry-100-", b"hi");
+    check("curator-5.7-queue", "/r/curator-5.7/queue", |_| (), "queue-", framed);
+    check("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", |_| (), "qn-", b"hi");
+    let priority = |put: &mut Put| put.priority = Some(5);
+    check("kazoo-2.11-locking-queue", "/r/kazoo-2.11/lqueue", priority, "entries/entry-005-", b"hi");
+    let id = |put: &mut Put| put.id = Some("a/b|c".into());
+    check("curator-5.7-id-queue", "/r/curator-5.7/idqueue", id, "queue-|a_b_c|", framed);
+    let negative = |put: &mut Put| put.priority = Some(-3);
+    check("curator-5.7-priority-queue", "/r/curator-5.7/pqueue", negative, "queue-0FFFFFFFD", framed);
+    let time = |put: &mut Put| put.not_before = Some(Due::At(Timestamp(1_795_471_474_750)));
+    check("curator-5.7-delay-queue", "/r/curator-5.7/dqueue", time, "queue-|1A20A70803E|", framed);
     assert_eq!(put("curator-5.7-id-queue", "/r/curator-5.7/idqueue", |_| ()), Err(RefusalCode::BadRequest));
     let large =
         put("curator-5.7-queue", "/r/curator-5.7/queue", |put| put.data.0 = vec![0; Put::MAX_DATA + 1]);
     assert_eq!(large, Err(RefusalCode::BadRequest));
     assert_eq!(put("curator-5.7-queue", "/r/nowhere", |_| ()), Err(RefusalCode::NoQueue));
     // Recorded items show that the frame is Curator's own.
-    let recorded = Fixture::tree("curator-5.7-queue").revision;
+    let recorded = fixture("curator-5.7-queue");
     let znode = recorded.tree.get(&at("/r/curator-5.7/queue/queue-0000000000")).unwrap();
     assert_eq!(znode.data(), b"\0\x01\0\x01\x01\0\0\0\x08item-one\x02");
 }
 
 #[test]
 fn batch_combines_single_plans() {
-    let recorded = Fixture::tree("kazoo-2.11-queue").revision;
+    let recorded = fixture("kazoo-2.11-queue");
     let queue = "/r/kazoo-2.11/queue";
     let items = views::items(&recorded, &at(queue), 0, 9).unwrap();
     let batch = |actions: Vec<Action>| try_plan(&recorded, &Action::Batch(Batch { actions }));
-    let letter = |item: &Item| Action::DeadLetter(DeadLetter { target: target(item), to: None });
+    let letter = |item: &Item| Action::DeadLetter(DeadLetter { target: Target::from(item), to: None });
     let plan = batch(items.iter().map(letter).collect()).unwrap();
     assert_eq!(plan.identities.len(), 3);
     let directories = plan.steps.iter().filter(|step| matches!(step, Step::CreateDirectory { .. })).count();
@@ -340,7 +269,7 @@ fn batch_combines_single_plans() {
     assert_eq!(plan.subject, at(queue));
     assert_eq!(plan.confirm.expected, "3");
 
-    let tail = |item: &Item| Action::Requeue(target(item).into());
+    let tail = |item: &Item| Action::Requeue(Target::from(item).into());
     assert_eq!(batch(Vec::new()), Err(RefusalCode::BadRequest));
     assert_eq!(
         batch(vec![tail(&items[0]), tail(&items[0])]),
@@ -348,7 +277,7 @@ fn batch_combines_single_plans() {
         "the same item twice"
     );
     assert_eq!(batch(vec![tail(&items[0]), letter(&items[1])]), Err(RefusalCode::BadRequest), "two types");
-    let first = Action::Requeue(Requeue { to: QueueEnd::Head, ..target(&items[2]).into() });
+    let first = Action::Requeue(Requeue { to: QueueEnd::Head, ..Target::from(&items[2]).into() });
     assert_eq!(batch(vec![first]), Err(RefusalCode::BadRequest));
     let nested = Action::Batch(Batch { actions: vec![tail(&items[0])] });
     assert_eq!(batch(vec![nested]), Err(RefusalCode::BadRequest));
@@ -361,13 +290,13 @@ fn batch_combines_single_plans() {
 
 #[test]
 fn likely_and_system_queues_refuse_actions() {
-    let recorded = Fixture::not_lock("clickhouse-replicated").revision;
+    let recorded = fixture("clickhouse-replicated");
     let queue = "/clickhouse/task_queue/ddl";
-    let target = target(&item(&recorded, queue, 0));
+    let target = Target::from(&item(&recorded, queue, 0));
     for action in [
         Action::Requeue(target.clone().into()),
         Action::DeadLetter(DeadLetter { target: target.clone(), to: None }),
-        Action::GiveBack(GiveBack { target: target.clone(), to: ReturnPosition::Same, force: true }),
+        Action::GiveBack(GiveBack { target: target.clone(), to: Same, force: true }),
         Action::Put(Put {
             queue: at(queue),
             data: Bytes::default(),

@@ -1,16 +1,10 @@
 //! Trees in a short text format, for layouts without a recording.
 
-use std::sync::Arc;
-
-use zooscope_model::{Record, Revision, Tree, plan, views};
-use zooscope_protocol::lock::LockSort;
+use zooscope_model::{Revision, Tree, plan, views};
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::{
-    Action, ClusterStatus, Confidence, Lock, MemberState, RefusalCode, Stat, Target, Timestamp, ZnodePath,
-    Zxid,
-};
+use zooscope_protocol::{Action, Confidence, Lock, MemberState, Refusal, RefusalCode, Target, Timestamp};
 
-use crate::fixture::info;
+use crate::support::{all_locks, at, live_revision, record};
 
 /// Abbreviations of UUIDs, without and with dashes.
 const GUIDS: [(&str, &str); 4] = [
@@ -32,41 +26,18 @@ impl LayoutTree {
             let line = GUIDS.iter().fold(line.to_owned(), |line, (short, guid)| line.replace(short, guid));
             let (line, data) = line.split_once(" = ").unwrap_or((&line, ""));
             let (path, session) = line.split_once(" @").unwrap_or((line, "0"));
-            let path = ZnodePath::parse(path.trim()).unwrap();
-            let mut missing: Vec<_> = std::iter::successors(path.parent(), ZnodePath::parent)
-                .take_while(|parent| tree.get(parent).is_none())
-                .collect();
-            while let Some(parent) = missing.pop() {
-                tree.put(&parent, record(1, 0, ""));
-            }
+            let path = at(path.trim());
             let czxid = 10 + i64::try_from(number).unwrap();
-            tree.put(&path, record(czxid, session.trim().parse().unwrap(), data));
+            tree.put_with_ancestors(&path, record(czxid, session.trim().parse().unwrap(), data.as_bytes()));
         }
-        Self(Revision::first(info(ClusterStatus::Scanning), Timestamp(0)).next(
-            tree,
-            info(ClusterStatus::Live),
-            Timestamp(1_000),
-        ))
-    }
-
-    /// All locks with all their members, by path.
-    pub(crate) fn locks(&self) -> Vec<Lock> {
-        let paths = views::lock_paths(&self.0, "", LockSort::Path);
-        paths.iter().map(|path| views::lock(&self.0, path, usize::MAX).unwrap()).collect()
-    }
-
-    /// Checks that neither locks nor queues are recognised.
-    #[track_caller]
-    pub(crate) fn check_nothing_found(&self) {
-        assert_eq!(self.locks(), []);
-        assert_eq!(views::queue_paths(&self.0, "", QueueSort::Path), []);
+        Self(live_revision(tree, Timestamp(1_000)))
     }
 
     /// Checks the only lock, and that it can be released only if it is certain and belongs to no other system. `members` are the
     /// holders and the waiters: `a b | c>b` if `a` and `b` hold and `c` waits for `b`.
     #[track_caller]
     pub(crate) fn check_lock(&self, path: &str, recipe: &str, confidence: Confidence, members: &str) -> Lock {
-        let [lock] = self.locks().try_into().unwrap();
+        let [lock] = all_locks(&self.0).try_into().unwrap();
         assert_eq!(views::queue_paths(&self.0, "", QueueSort::Path), []);
         assert_eq!(lock.path.as_str(), path);
         assert_eq!(lock.recipe.to_string(), recipe);
@@ -79,13 +50,9 @@ impl LayoutTree {
                 && confidence == Confidence::Certain
                 && holder.state == MemberState::Holding;
             assert_eq!(planned.is_ok(), is_allowed);
-            if let Err(refusal) = planned {
-                assert_eq!(refusal.code, RefusalCode::NotAllowed);
-                assert!(
-                    lock.hands_off.as_ref().is_none_or(|why| refusal.detail == *why),
-                    "{}",
-                    refusal.detail
-                );
+            if let Err(Refusal { code, detail }) = planned {
+                assert_eq!(code, RefusalCode::NotAllowed);
+                assert!(lock.hands_off.as_ref().is_none_or(|reason| detail == *reason), "{detail}");
             }
         }
         lock
@@ -94,7 +61,7 @@ impl LayoutTree {
     /// Checks the only queue, and that its items can be requeued only if it is certain and belongs to no other system.
     #[track_caller]
     pub(crate) fn check_queue(&self, path: &str, recipe: &str, confidence: Confidence, depth: usize) {
-        assert_eq!(self.locks(), []);
+        assert_eq!(all_locks(&self.0), []);
         let [path_found] = views::queue_paths(&self.0, "", QueueSort::Path).try_into().unwrap();
         let queue = views::queue(&self.0, &path_found).unwrap();
         assert_eq!((path_found.as_str(), queue.recipe.to_string().as_str()), (path, recipe));
@@ -123,16 +90,4 @@ fn describe_members(lock: &Lock) -> String {
     });
     let (holders, waiters) = (holders.collect::<Vec<_>>(), waiters.collect::<Vec<_>>());
     format!("{} | {}", holders.join(" "), waiters.join(" ")).trim().to_owned()
-}
-
-fn record(czxid: i64, session: i64, data: &str) -> Record {
-    let data: Arc<[u8]> = Arc::from(data.as_bytes());
-    let stat = Stat {
-        czxid: Zxid(czxid),
-        ctime: Timestamp(czxid),
-        ephemeral_owner: session,
-        data_length: i32::try_from(data.len()).unwrap(),
-        ..Stat::default()
-    };
-    Record { stat, data, readable: true }
 }

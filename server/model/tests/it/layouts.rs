@@ -5,6 +5,11 @@ use zooscope_protocol::Confidence::{Certain, Likely};
 use zooscope_protocol::{LockKind, MemberState};
 
 use crate::layout_tree::LayoutTree;
+use crate::support::{all_locks, assert_nothing_found, at};
+use crate::test_tree::{TestTree, guid};
+
+const CURATOR_MUTEX: &str = "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
+const CLIENT_LOCK: &str = "zookeeper-client.Lock or php-zookeeper-recipes.Lock";
 
 #[test]
 fn ended_kazoo_lease_has_no_holder() {
@@ -25,7 +30,9 @@ fn ended_kazoo_lease_has_no_holder() {
 
 #[test]
 fn flink_job_is_not_a_double_barrier() {
-    LayoutTree::parse("/jobs = \u{0}\n/jobs/a/{a} @1\n/jobs/a/{b} @2\n/jobs/a/other").check_nothing_found();
+    assert_nothing_found(
+        &LayoutTree::parse("/jobs = \u{0}\n/jobs/a/{a} @1\n/jobs/a/{b} @2\n/jobs/a/other").0,
+    );
     LayoutTree::parse("/d/{a} @1\n/d/ready").check_lock(
         "/d",
         "curator.DistributedDoubleBarrier",
@@ -38,22 +45,21 @@ fn flink_job_is_not_a_double_barrier() {
 fn flink_locks_are_not_a_barrier() {
     // A Java object begins with these bytes.
     let flink = |data: &[u8]| {
-        let mut zk = crate::test_tree::TestTree::default();
+        let mut zk = TestTree::default();
         zk.create("/flink/c/jobgraphs/j", 0, data);
-        zk.create(&format!("/flink/c/jobgraphs/j/locks/{}", crate::test_tree::guid(1)), 1, b"10.0.0.1");
+        zk.create(&format!("/flink/c/jobgraphs/j/locks/{}", guid(1)), 1, b"10.0.0.1");
         zk
     };
-    LayoutTree(flink(&[0xac, 0xed, 0, 5]).revision()).check_nothing_found();
+    assert_nothing_found(&flink(&[0xac, 0xed, 0, 5]).revision());
     // The directory is examined again when the data of its parent changes.
     let mut zk = flink(b"");
     let before = zk.revision();
-    assert_eq!(LayoutTree(zk.revision()).locks().len(), 1);
-    let path = crate::test_tree::at("/flink/c/jobgraphs/j");
+    assert_eq!(all_locks(&before).len(), 1);
+    let path = at("/flink/c/jobgraphs/j");
     let mut record = zk.tree.get(&path).unwrap().record().clone();
     record.data = std::sync::Arc::from(&[0xac, 0xed, 0, 5][..]);
     zk.tree.put(&path, record);
-    let after = LayoutTree(zk.after(&before));
-    assert_eq!(after.locks().len(), 0);
+    assert_eq!(all_locks(&zk.after(&before)), []);
 }
 
 #[test]
@@ -63,15 +69,9 @@ fn directory_named_like_semaphore_part_is_a_lock() {
         "/app/locks/_c_{a}-lock-0000000000 @1\n/app/locks/_c_{b}-lock-0000000001 @2\n/app/leases/foo = x",
     );
     let members = "_c_{a}-lock-0000000000 | _c_{b}-lock-0000000001>_c_{a}-lock-0000000000";
-    let names = "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
-    mutex.check_lock(path, names, Certain, members);
+    mutex.check_lock(path, CURATOR_MUTEX, Certain, members);
     let written = LayoutTree::parse("/app/locks/lock-0000000000 @1\n/app/leases/foo = x");
-    written.check_lock(
-        path,
-        "zookeeper-client.Lock or php-zookeeper-recipes.Lock",
-        Likely,
-        "lock-0000000000 |",
-    );
+    written.check_lock(path, CLIENT_LOCK, Likely, "lock-0000000000 |");
     let names = "curator.InterProcessSemaphoreV2 or curator.InterProcessSemaphoreMutex";
     // The first waiter creates its lease at once. Without a lease it may be a mutex.
     let first = LayoutTree::parse("/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases");
@@ -89,7 +89,7 @@ fn directory_named_like_semaphore_part_is_a_lock() {
     assert_eq!(lock.capacity, None, "no lease is pending");
     LayoutTree::parse("/q/entries/note\n/q/taken/_c_{a}-lock-0000000000 @1").check_lock(
         "/q/taken",
-        "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock",
+        CURATOR_MUTEX,
         Certain,
         "_c_{a}-lock-0000000000 |",
     );
@@ -104,20 +104,11 @@ fn inner_lock_is_never_a_mutex() {
         ("/x = 1\n/x/{B} = m0", Certain),
         ("/x = 3\n/x/file", Likely),
     ] {
-        let [lock] = LayoutTree::parse(&format!("{directory}\n/x-__lock__/{{A}}__lock__0000000000 @1"))
-            .locks()
-            .try_into()
-            .unwrap();
-        assert_eq!(
-            (lock.path.as_str(), lock.kind, lock.confidence),
-            ("/x", LockKind::Semaphore, confidence),
-            "{directory}"
-        );
-        assert_eq!(
-            (lock.blocked, lock.waiters[0].session.map(|session| session.0)),
-            (1, Some(1)),
-            "{directory}"
-        );
+        let tree = LayoutTree::parse(&format!("{directory}\n/x-__lock__/{{A}}__lock__0000000000 @1"));
+        let [lock] = all_locks(&tree.0).try_into().unwrap();
+        assert_eq!((lock.path.as_str(), lock.kind), ("/x", LockKind::Semaphore), "{directory}");
+        assert_eq!(lock.confidence, confidence, "{directory}");
+        assert_eq!((lock.blocked, lock.waiters[0].session.unwrap().0), (1, 1), "{directory}");
     }
 }
 
@@ -130,7 +121,7 @@ fn zookeeper_async_lock_is_found_at_any_path() {
 
 #[test]
 fn persistent_directories_named_by_hashes_are_not_a_barrier() {
-    LayoutTree::parse("/images/{A}\n/images/{B}").check_nothing_found();
+    assert_nothing_found(&LayoutTree::parse("/images/{A}\n/images/{B}").0);
 }
 
 #[test]
@@ -212,29 +203,29 @@ fn ruby_election_and_queue() {
     election.check_lock("/_zkelection/e", "zk-ruby.Election", Likely, members);
     let queue = LayoutTree::parse("/_zkqueues/q/message0000000000 = x\n/_zkqueues/q/message0000000001 = y");
     queue.check_queue("/_zkqueues/q", "zk-ruby.MessageQueue", Likely, 2);
-    LayoutTree::parse("/log/message0000000000 = x").check_nothing_found();
+    assert_nothing_found(&LayoutTree::parse("/log/message0000000000 = x").0);
 }
 
 #[test]
 fn php_lock_and_symfony_lock() {
     let php = LayoutTree::parse("/l/lock-0000000000 @1\n/l/lock-0000000001 @2");
     let members = "lock-0000000000 | lock-0000000001>lock-0000000000";
-    php.check_lock("/l", "zookeeper-client.Lock or php-zookeeper-recipes.Lock", Likely, members);
+    php.check_lock("/l", CLIENT_LOCK, Likely, members);
     let symfony = LayoutTree::parse("/invoice @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=");
     let lock = symfony.check_lock("/invoice", "symfony.ZookeeperStore", Likely, "invoice |");
-    assert_eq!(lock.holders[0].identity, None, "the token is no name");
+    assert_eq!(lock.holders[0].identity, None, "the token is not a name");
     let two = LayoutTree::parse(
         "/s/a @1 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=
          /s/b @2 = MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
     );
-    assert_eq!(two.locks().iter().map(|lock| lock.path.as_str()).collect::<Vec<_>>(), ["/s/a", "/s/b"]);
+    assert_eq!(all_locks(&two.0).iter().map(|lock| lock.path.as_str()).collect::<Vec<_>>(), ["/s/a", "/s/b"]);
 }
 
 #[test]
 fn npm_zookeeper_master() {
     let tree = "/master @1 = client-7\n/workers/worker-0000000000 @1\n/tasks/task-0000000000 = x";
     LayoutTree::parse(tree).check_lock("/master", "npm-zookeeper.Master", Likely, "master |");
-    LayoutTree::parse("/master @1 = client-7").check_nothing_found();
+    assert_nothing_found(&LayoutTree::parse("/master @1 = client-7").0);
 }
 
 #[test]
@@ -334,7 +325,7 @@ fn mesos_master() {
            /mesos/log_replicas/0000000000 @1"#,
     );
     // The replicas of its log are members, not contenders.
-    let locks = tree.locks();
+    let locks = all_locks(&tree.0);
     assert_eq!(locks.len(), 1);
     assert_eq!(locks[0].recipe.to_string(), "mesos.MasterContender");
     assert_eq!(locks[0].holders[0].identity.as_deref(), Some("master@10.0.0.1:5050"));
@@ -347,12 +338,8 @@ fn ambiguous_names_are_likely() {
     let members = "info_0000000000 | info_0000000001>info_0000000000";
     assert_eq!(info.check_lock("/app/cache", "mesos.MasterContender", Likely, members).hands_off, None);
     let master = LayoutTree::parse("/app/cache/info_0000000000 @1 = master@10.0.0.1:5050");
-    assert!(
-        master
-            .check_lock("/app/cache", "mesos.MasterContender", Certain, "info_0000000000 |")
-            .hands_off
-            .is_some()
-    );
+    let lock = master.check_lock("/app/cache", "mesos.MasterContender", Certain, "info_0000000000 |");
+    assert!(lock.hands_off.is_some());
     let candidates = LayoutTree::parse("/app/nodes/n_0000000000 @1\n/app/nodes/n_0000000001 @2");
     let names = "zookeeper.LeaderElectionSupport or zookeeper-docs.LeaderElection";
     candidates.check_lock("/app/nodes", names, Likely, "n_0000000000 | n_0000000001>n_0000000000");
@@ -388,8 +375,7 @@ fn systems_with_curator_name_both() {
     let lock = shop.check_lock("/shop/leader-lock", names, Likely, "_c_{a}-latch-0000000000 |");
     assert_eq!(lock.hands_off, None);
     let unified = LayoutTree::parse("/unified/leaders/x/_c_{a}-lock-0000000000 @1");
-    let names = "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
-    unified.check_lock("/unified/leaders/x", names, Certain, "_c_{a}-lock-0000000000 |");
+    unified.check_lock("/unified/leaders/x", CURATOR_MUTEX, Certain, "_c_{a}-lock-0000000000 |");
     let plain = LayoutTree::parse("/app/leader/_c_{a}-latch-0000000000 @1");
     let names = "curator.LeaderLatch or zookeeper-client.Lock";
     assert_eq!(plain.check_lock("/app/leader", names, Certain, "_c_{a}-latch-0000000000 |").hands_off, None);
@@ -463,7 +449,7 @@ fn old_delay_does_not_turn_times_into_ids() {
     };
     let delay = queue(["19A00000000", "00001388"]);
     delay.check_queue("/q", "curator.DistributedDelayQueue", Certain, 2);
-    let items = views::items(&delay.0, &crate::test_tree::at("/q"), 0, 9).unwrap();
+    let items = views::items(&delay.0, &at("/q"), 0, 9).unwrap();
     let due: Vec<_> = items.iter().map(|item| item.not_before.unwrap().0).collect();
     assert_eq!(due, [5_000, 0x19A_0000_0000], "the due item is taken first");
     queue(["DEADBEEF", "00001388"]).check_queue("/q", "curator.DistributedIdQueue", Certain, 2);
@@ -519,6 +505,6 @@ fn unrelated_sequences_are_not_a_lock() {
         // Znodes named like those of systems, without the expected siblings.
         "/x/controller @1\n/x/leader @1\n/x/master @1\n/x/sub/y",
     ] {
-        LayoutTree::parse(tree).check_nothing_found();
+        assert_nothing_found(&LayoutTree::parse(tree).0);
     }
 }

@@ -1,38 +1,27 @@
 //! Plans for locks of recorded trees: their steps, effects and refusals.
 
-use zooscope_model::{Tree, plan, views};
-use zooscope_protocol::{Action, Lock, Member, Plan, RefusalCode, Step, Target, ZnodePath, Zxid};
+use zooscope_model::{Revision, Tree, plan, views};
+use zooscope_protocol::{Action, Member, Plan, RefusalCode, Step, Target, Zxid};
 
-use crate::fixture::Fixture;
-use crate::test_tree::{TestTree, at, guid};
+use crate::fixture::fixture;
+use crate::support::{at, codes, first_lock, item, lock_at, try_plan, with_tree};
+use crate::test_tree::{TestTree, guid};
 
-fn release(recorded: &Fixture, member: &Member) -> Result<Plan, RefusalCode> {
-    plan(&recorded.revision, "demo", &Action::Release(Target::from(member))).map_err(|refusal| refusal.code)
+fn release(revision: &Revision, member: &Member) -> Result<Plan, RefusalCode> {
+    try_plan(revision, &Action::Release(Target::from(member)))
 }
 
-fn requeue(recorded: &Fixture, queue: &str, item: usize) -> Result<Plan, RefusalCode> {
-    let queue = ZnodePath::parse(queue).unwrap();
-    let item = &views::items(&recorded.revision, &queue, item, 1).unwrap()[0];
-    plan(&recorded.revision, "demo", &Action::Requeue(Target::from(item).into()))
-        .map_err(|refusal| refusal.code)
-}
-
-fn first_lock(recorded: &Fixture) -> Lock {
-    let paths = views::lock_paths(&recorded.revision, "", zooscope_protocol::lock::LockSort::Path);
-    views::lock(&recorded.revision, &paths[0], usize::MAX).unwrap()
-}
-
-fn codes(messages: &[zooscope_protocol::PlanMessage]) -> Vec<&str> {
-    messages.iter().map(|message| message.code.as_str()).collect()
+fn requeue(revision: &Revision, queue: &str, index: usize) -> Result<Plan, RefusalCode> {
+    try_plan(revision, &Action::Requeue(Target::from(&item(revision, queue, index)).into()))
 }
 
 #[test]
 fn kazoo_release_pins_the_directory() {
-    let recorded = Fixture::tree("kazoo-2.11-lock");
-    let lock = first_lock(&recorded);
+    let revision = fixture("kazoo-2.11-lock");
+    let lock = first_lock(&revision);
     let holder = &lock.holders[0];
-    let plan = release(&recorded, holder).unwrap();
-    let parent = recorded.revision.tree.get(&lock.path).unwrap().stat().czxid;
+    let plan = release(&revision, holder).unwrap();
+    let parent = revision.tree.get(&lock.path).unwrap().stat().czxid;
     assert_eq!(
         plan.steps,
         [
@@ -57,9 +46,9 @@ fn uuid_names_need_no_pin() {
         "go-zookeeper-lock",
         "rust-zookeeper-client-curator-lock",
     ] {
-        let recorded = Fixture::tree(file);
-        let holder = &first_lock(&recorded).holders[0];
-        let plan = release(&recorded, holder).unwrap();
+        let revision = fixture(file);
+        let holder = &first_lock(&revision).holders[0];
+        let plan = release(&revision, holder).unwrap();
         assert_eq!(
             plan.steps,
             [Step::Delete { path: holder.path.clone(), version: holder.version }],
@@ -70,16 +59,16 @@ fn uuid_names_need_no_pin() {
 
 #[test]
 fn kazoo_lease_release_touches_first() {
-    let recorded = Fixture::tree("kazoo-2.11-semaphore");
-    let holder = &first_lock(&recorded).holders[0];
-    let plan = release(&recorded, holder).unwrap();
+    let revision = fixture("kazoo-2.11-semaphore");
+    let holder = &first_lock(&revision).holders[0];
+    let plan = release(&revision, holder).unwrap();
     assert!(matches!(plan.steps.as_slice(), [Step::Touch { .. }, Step::Delete { .. }]));
 }
 
 #[test]
 fn reader_release_shows_writer_still_waiting() {
-    let recorded = Fixture::tree("kazoo-2.11-rwlock");
-    let plan = release(&recorded, &first_lock(&recorded).holders[0]).unwrap();
+    let revision = fixture("kazoo-2.11-rwlock");
+    let plan = release(&revision, &first_lock(&revision).holders[0]).unwrap();
     assert_eq!(codes(&plan.effects), ["next_still_waits", "still_waiting", "old_release", "session_lives"]);
 }
 
@@ -91,7 +80,7 @@ fn next_reader_joins_remaining_readers() {
     zk.ephemeral(&format!("/l/_c_{}-__READ__0000000002", guid(2)), 1);
     zk.ephemeral(&format!("/l/_c_{}-__READ__0000000003", guid(3)), 2);
     let revision = zk.revision();
-    let lock = views::lock(&revision, &at("/l"), 9).unwrap();
+    let lock = lock_at(&revision, "/l");
     let writer = lock.holders.iter().find(|holder| holder.name.contains("__WRIT__")).unwrap();
     let plan = plan(&revision, "demo", &Action::Release(Target::from(writer))).unwrap();
     assert_eq!(plan.effects[0].code, "next_holder", "{:?}", plan.effects);
@@ -107,45 +96,45 @@ fn waiters_pending_leases_and_inner_locks_are_refused() {
         ("curator-5.7-semaphore", RefusalCode::NotHolder),
         ("kazoo-2.11-semaphore", RefusalCode::NotAllowed),
     ] {
-        let recorded = Fixture::tree(file);
-        assert_eq!(release(&recorded, &first_lock(&recorded).waiters[0]), Err(code), "{file}");
+        let revision = fixture(file);
+        assert_eq!(release(&revision, &first_lock(&revision).waiters[0]), Err(code), "{file}");
     }
-    let recorded = Fixture::tree("curator-5.7-semaphore");
-    let inner = first_lock(&recorded).waiters.pop().unwrap();
+    let revision = fixture("curator-5.7-semaphore");
+    let inner = first_lock(&revision).waiters.pop().unwrap();
     assert!(inner.path.as_str().contains("/locks/"));
-    assert_eq!(release(&recorded, &inner), Err(RefusalCode::NotAllowed));
+    assert_eq!(release(&revision, &inner), Err(RefusalCode::NotAllowed));
 }
 
 #[test]
 fn changed_znode_is_refused() {
-    let recorded = Fixture::tree("curator-5.7-mutex");
-    let holder = first_lock(&recorded).holders.remove(0);
+    let revision = fixture("curator-5.7-mutex");
+    let holder = first_lock(&revision).holders.remove(0);
     let changes: [fn(&mut Member); 4] = [
         |member| member.czxid = Zxid(1),
         |member| member.version = 1,
         |member| member.session = None,
-        |member| member.path = ZnodePath::parse("/nowhere").unwrap(),
+        |member| member.path = at("/nowhere"),
     ];
     for change in changes {
         let mut other = holder.clone();
         change(&mut other);
-        assert_eq!(release(&recorded, &other), Err(RefusalCode::Changed));
+        assert_eq!(release(&revision, &other), Err(RefusalCode::Changed));
     }
     let mut directory = holder.clone();
-    directory.path = first_lock(&recorded).path;
-    let stat = recorded.revision.tree.get(&directory.path).unwrap().stat();
+    directory.path = first_lock(&revision).path;
+    let stat = revision.tree.get(&directory.path).unwrap().stat();
     (directory.czxid, directory.version, directory.session) = (stat.czxid, stat.version, None);
-    assert_eq!(release(&recorded, &directory), Err(RefusalCode::NotAllowed));
+    assert_eq!(release(&revision, &directory), Err(RefusalCode::NotAllowed));
 }
 
 #[test]
 fn digest_ignores_effects_and_warnings() {
-    let recorded = Fixture::tree("curator-5.7-mutex");
-    let lock = first_lock(&recorded);
-    let before = release(&recorded, &lock.holders[0]).unwrap();
-    let mut tree: Tree = recorded.revision.tree.clone();
+    let revision = fixture("curator-5.7-mutex");
+    let lock = first_lock(&revision);
+    let before = release(&revision, &lock.holders[0]).unwrap();
+    let mut tree: Tree = revision.tree.clone();
     assert!(tree.remove(&lock.waiters[1].path));
-    let revision = recorded.revision.next(tree, recorded.revision.info.clone(), recorded.revision.at);
+    let revision = with_tree(&revision, tree);
     let after = plan(&revision, "demo", &before.action).unwrap();
     assert_ne!(before.effects, after.effects);
     assert_eq!(before.digest, after.digest);
@@ -162,8 +151,8 @@ fn requeued_name_keeps_priority_time_or_id() {
         ("curator-5.7-delay-queue", "/r/curator-5.7/dqueue", 2, "queue-|1A20AA772A6|"),
         ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", 0, "qn-"),
     ] {
-        let recorded = Fixture::tree(file);
-        let plan = requeue(&recorded, queue, item).unwrap();
+        let revision = fixture(file);
+        let plan = requeue(&revision, queue, item).unwrap();
         let Some(Step::Move { prefix, .. }) = plan.steps.last() else { panic!("{file}: {:?}", plan.steps) };
         assert_eq!(prefix.name(), expected, "{file}");
     }
@@ -171,11 +160,11 @@ fn requeued_name_keeps_priority_time_or_id() {
 
 #[test]
 fn taken_item_is_refused() {
-    let recorded = Fixture::tree("kazoo-2.11-locking-queue");
-    let queue = ZnodePath::parse("/r/kazoo-2.11/lqueue").unwrap();
-    let items = views::items(&recorded.revision, &queue, 0, 9).unwrap();
+    let revision = fixture("kazoo-2.11-locking-queue");
+    let queue = at("/r/kazoo-2.11/lqueue");
+    let items = views::items(&revision, &queue, 0, 9).unwrap();
     for (index, item) in items.iter().enumerate() {
-        let planned = requeue(&recorded, queue.as_str(), index);
+        let planned = requeue(&revision, queue.as_str(), index);
         if item.taken_by.is_some() {
             assert_eq!(planned, Err(RefusalCode::Taken));
         } else {
@@ -184,34 +173,33 @@ fn taken_item_is_refused() {
             assert_eq!(path.as_str(), format!("/r/kazoo-2.11/lqueue/taken/{}", item.name));
         }
     }
-    let recorded = Fixture::tree("curator-5.7-queue-lockpath");
-    assert_eq!(requeue(&recorded, "/r/curator-5.7/queue-locked", 0), Err(RefusalCode::Taken));
-    let steps = requeue(&recorded, "/r/curator-5.7/queue-locked", 1).unwrap().steps;
+    let revision = fixture("curator-5.7-queue-lockpath");
+    assert_eq!(requeue(&revision, "/r/curator-5.7/queue-locked", 0), Err(RefusalCode::Taken));
+    let steps = requeue(&revision, "/r/curator-5.7/queue-locked", 1).unwrap().steps;
     assert!(matches!(&steps[0], Step::TryLock { path } if path.as_str().contains("queue-locked-locks")));
 }
 
 #[test]
 fn requeue_of_holder_and_release_of_item_are_refused() {
-    let locks = Fixture::tree("curator-5.7-mutex");
+    let locks = fixture("curator-5.7-mutex");
     let holder = Target::from(&first_lock(&locks).holders[0]);
-    let refused = plan(&locks.revision, "demo", &Action::Requeue(holder.into())).unwrap_err();
+    let refused = plan(&locks, "demo", &Action::Requeue(holder.into())).unwrap_err();
     assert_eq!(refused.code, RefusalCode::NotItem);
-    let queues = Fixture::tree("curator-5.7-queue");
+    let queues = fixture("curator-5.7-queue");
     let action = requeue(&queues, "/r/curator-5.7/queue", 0).unwrap().action;
-    let refused =
-        plan(&queues.revision, "demo", &Action::Release(action.target().unwrap().clone())).unwrap_err();
+    let refused = plan(&queues, "demo", &Action::Release(action.target().unwrap().clone())).unwrap_err();
     assert_eq!(refused.code, RefusalCode::NoLock);
 }
 
 #[test]
 fn likely_lock_is_not_released() {
     for file in ["rust-zookeeper-client-shared", "rust-zookeeper-client-custom"] {
-        let recorded = Fixture::tree(file);
-        let lock = first_lock(&recorded);
+        let revision = fixture(file);
+        let lock = first_lock(&revision);
         if lock.confidence == zooscope_protocol::Confidence::Likely {
-            assert_eq!(release(&recorded, &lock.holders[0]), Err(RefusalCode::NotAllowed), "{file}");
+            assert_eq!(release(&revision, &lock.holders[0]), Err(RefusalCode::NotAllowed), "{file}");
         }
     }
-    let recorded = Fixture::tree("rust-zookeeper-client-shared");
-    assert_eq!(first_lock(&recorded).confidence, zooscope_protocol::Confidence::Likely);
+    let revision = fixture("rust-zookeeper-client-shared");
+    assert_eq!(first_lock(&revision).confidence, zooscope_protocol::Confidence::Likely);
 }

@@ -22,6 +22,7 @@ mod remedies;
 mod restricted;
 mod returning_items;
 mod search;
+mod support;
 mod test_tree;
 mod tree_builder;
 mod wait_graph;

@@ -3,19 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use zooscope_model::{
-    Catalog, DifferenceKind, PutResult, Record, Revision, Tree, Znode, diff, view_content, views,
-};
+use zooscope_model::{Catalog, DifferenceKind, Record, Revision, Tree, Znode, diff, view_content, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{
-    ChildRange, ClusterStatus, Delta, LockKind, Member, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
+    ChildRange, ClusterStatus, Delta, LockKind, Member, SessionId, Timestamp, View, ZnodePath,
 };
 
-use crate::fixture::info;
+use crate::support::{all_locks, at, info, live_revision, record};
 use crate::test_tree::TestTree;
 
 const UUIDS: [&str; 3] = [
@@ -132,10 +131,10 @@ pub(crate) fn path() -> impl Strategy<Value = ZnodePath> {
         "election",
         "leader-lock",
     ]);
-    (proptest::collection::vec(directories, 0..3), name()).prop_map(|(directories, name)| {
+    (vec(directories, 0..3), name()).prop_map(|(directories, name)| {
         let text: String =
             directories.iter().chain([&name.as_str()]).map(|segment| format!("/{segment}")).collect();
-        ZnodePath::parse(&text).unwrap()
+        at(&text)
     })
 }
 
@@ -155,24 +154,16 @@ const DATA: &[&[u8]] = &[
 ];
 
 prop_compose! {
-    fn record()(
+    fn any_record()(
         czxid in 1..50_i64,
         owner in prop_oneof![3 => 1..4_i64, 1 => Just(0_i64)],
         data in select(DATA),
         readable in prop_oneof![9 => Just(true), 1 => Just(false)],
     ) -> Record {
-        let stat = Stat {
-            czxid: Zxid(czxid),
-            ctime: Timestamp(czxid),
-            ephemeral_owner: owner,
-            data_length: i32::try_from(data.len()).unwrap(),
-            ..Stat::default()
-        };
-        Record { stat, data: Arc::from(data), readable }
+        Record { readable, ..record(czxid, owner, data) }
     }
 }
 
-/// A change of a tree.
 #[derive(Debug, Clone)]
 pub(crate) enum Change {
     Put(ZnodePath, Record),
@@ -181,13 +172,9 @@ pub(crate) enum Change {
 
 pub(crate) fn change() -> impl Strategy<Value = Change> {
     prop_oneof![
-        5 => (path(), record()).prop_map(|(path, record)| Change::Put(path, record)),
+        5 => (path(), any_record()).prop_map(|(path, record)| Change::Put(path, record)),
         1 => path().prop_map(Change::Remove),
     ]
-}
-
-pub(crate) fn directory() -> Record {
-    Record { stat: Stat { czxid: Zxid(1), ..Stat::default() }, data: Arc::from([]), readable: true }
 }
 
 pub(crate) fn apply(tree: &mut Tree, change: &Change) {
@@ -195,16 +182,16 @@ pub(crate) fn apply(tree: &mut Tree, change: &Change) {
         Change::Remove(path) => {
             tree.remove(path);
         }
-        Change::Put(path, record) => {
-            let mut missing: Vec<ZnodePath> = std::iter::successors(path.parent(), ZnodePath::parent)
-                .take_while(|parent| tree.get(parent).is_none())
-                .collect();
-            while let Some(parent) = missing.pop() {
-                assert_eq!(tree.put(&parent, directory()), PutResult::Created);
-            }
-            tree.put(path, record.clone());
-        }
+        Change::Put(path, record) => tree.put_with_ancestors(path, record.clone()),
     }
+}
+
+pub(crate) fn tree_of(changes: &[Change]) -> Tree {
+    let mut tree = Tree::default();
+    for change in changes {
+        apply(&mut tree, change);
+    }
+    tree
 }
 
 /// Compares the stored totals of each znode with those of its children.
@@ -259,8 +246,7 @@ pub(crate) fn views(path: &ZnodePath) -> Vec<View> {
 
 /// Whether sessions are deadlocked, by simple elimination: those that can continue are removed until none can.
 fn has_deadlock(revision: &Revision) -> bool {
-    let paths = views::lock_paths(revision, "", LockSort::Path);
-    let locks: Vec<_> = paths.iter().map(|path| views::lock(revision, path, usize::MAX).unwrap()).collect();
+    let locks = all_locks(revision);
     let sessions =
         |members: &[Member]| members.iter().filter_map(|member| member.session).collect::<BTreeSet<_>>();
     let mut stuck: BTreeSet<SessionId> = locks.iter().flat_map(|lock| sessions(&lock.waiters)).collect();
@@ -284,10 +270,10 @@ fn has_deadlock(revision: &Revision) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
-    fn updated_catalog_equals_new_one(batches in proptest::collection::vec(proptest::collection::vec(change(), 1..8), 1..8)) {
+    fn updated_catalog_equals_new_one(batches in vec(vec(change(), 1..8), 1..8)) {
         let mut tree = Tree::default();
         let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0));
         for batch in &batches {
@@ -298,7 +284,7 @@ proptest! {
     }
 
     #[test]
-    fn deadlocks_equal_simple_elimination(contenders in proptest::collection::vec((0..4_usize, 1..6_i64), 0..24), semaphore in proptest::collection::vec(1..6_i64, 0..3), queued in proptest::collection::vec(1..6_i64, 0..3)) {
+    fn deadlocks_equal_simple_elimination(contenders in vec((0..4_usize, 1..6_i64), 0..24), semaphore in vec(1..6_i64, 0..3), queued in vec(1..6_i64, 0..3)) {
         let mut zk = TestTree::default();
         if !semaphore.is_empty() {
             zk.semaphore("/s", &semaphore, &queued);
@@ -312,7 +298,7 @@ proptest! {
     }
 
     #[test]
-    fn creation_order_in_tree_does_not_matter(puts in proptest::collection::btree_map(path(), record(), 0..40), seed in any::<u64>()) {
+    fn creation_order_in_tree_does_not_matter(puts in proptest::collection::btree_map(path(), any_record(), 0..40), seed in any::<u64>()) {
         let mut forward = Tree::default();
         puts.iter().for_each(|(path, record)| apply(&mut forward, &Change::Put(path.clone(), record.clone())));
         // Parents are put first, and siblings in an order that the seed determines.
@@ -327,7 +313,7 @@ proptest! {
     }
 
     #[test]
-    fn next_path_follows_the_order_of_walk(puts in proptest::collection::vec((path(), record()), 0..40)) {
+    fn next_path_follows_the_order_of_walk(puts in vec((path(), any_record()), 0..40)) {
         let mut tree = Tree::default();
         puts.into_iter().for_each(|(path, record)| apply(&mut tree, &Change::Put(path, record)));
         for (top, _) in tree.walk() {
@@ -338,9 +324,8 @@ proptest! {
     }
 
     #[test]
-    fn diff_finds_exactly_the_changes(changes in proptest::collection::vec(change(), 0..30), later in proptest::collection::vec(change(), 0..10)) {
-        let mut before = Tree::default();
-        changes.iter().for_each(|change| apply(&mut before, change));
+    fn diff_finds_exactly_the_changes(changes in vec(change(), 0..30), later in vec(change(), 0..10)) {
+        let before = tree_of(&changes);
         let mut after = before.clone();
         later.iter().for_each(|change| apply(&mut after, change));
         let differences = diff(&before, &after);
@@ -359,10 +344,9 @@ proptest! {
     }
 
     #[test]
-    fn deltas_reproduce_each_view(changes in proptest::collection::vec(change(), 0..40), later in proptest::collection::vec(change(), 1..10), at in path()) {
-        let mut tree = Tree::default();
-        changes.iter().for_each(|change| apply(&mut tree, change));
-        let before = Revision::first(info(ClusterStatus::Scanning), Timestamp(0)).next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
+    fn deltas_reproduce_each_view(changes in vec(change(), 0..40), later in vec(change(), 1..10), at in path()) {
+        let mut tree = tree_of(&changes);
+        let before = live_revision(tree.clone(), Timestamp(1_000));
         later.iter().for_each(|change| apply(&mut tree, change));
         let after = before.next(tree, info(ClusterStatus::Live), Timestamp(2_000));
         let locks = views::lock_paths(&after, "", LockSort::Path).into_iter().map(|path| View::Lock { path });
@@ -378,9 +362,8 @@ proptest! {
     }
 
     #[test]
-    fn views_of_any_tree_are_consistent(changes in proptest::collection::vec(change(), 0..40), at in path()) {
-        let mut tree = Tree::default();
-        changes.iter().for_each(|change| apply(&mut tree, change));
+    fn views_of_any_tree_are_consistent(changes in vec(change(), 0..40), at in path()) {
+        let tree = tree_of(&changes);
         let first = Revision::first(info(ClusterStatus::Scanning), Timestamp(0));
         let revision = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
         for view in views(&at).iter().chain(&views(&at.parent().unwrap())) {

@@ -2,22 +2,22 @@
 
 use std::time::{Duration, Instant};
 
+use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::{ClusterStatus, Declaration, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterStatus, Declaration, Timestamp};
 
-use crate::declared::{declaration, declarations};
-use crate::fixture::info;
-use crate::test_tree::{TestTree, at, hex};
+use crate::support::{at, declaration, declarations, info};
+use crate::test_tree::{TestTree, hex};
 
 /// The number of created and of deleted items in each second.
 fn seconds() -> impl Strategy<Value = Vec<(usize, usize)>> {
-    proptest::collection::vec((0..6_usize, 0..6_usize), 2..90)
+    vec((0..6_usize, 0..6_usize), 2..90)
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
     fn rates_agree_with_observed_changes(seconds in seconds()) {
@@ -121,7 +121,7 @@ fn change_costs_the_same_in_long_declared_queues() {
         declared(with_members(members, |number| format!("/a/ranked/{}-{number:010}", number % 10), 0))
     };
     let (few, many) = (slots(100), slots(100_000));
-    let lock = views::lock(&many.0, &ZnodePath::parse("/a/slots").unwrap(), 1).unwrap();
+    let lock = views::lock(&many.0, &at("/a/slots"), 1).unwrap();
     assert_eq!((lock.held_by, lock.blocked), (3, 99_997), "the declaration is used");
     check_ratio("a declared semaphore", &few, &many);
     check_ratio("a declared queue", &items(100), &items(100_000));

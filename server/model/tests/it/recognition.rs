@@ -1,23 +1,11 @@
 //! Recorded trees: the recognised locks and queues match what the clients reported.
 
-use crate::fixture::Fixture;
 use zooscope_model::views;
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{Confidence, Item, Lock, LockKind, Member, MemberState, Queue, QueueKind, ZnodePath};
 
-/// All locks with all their members, by path.
-fn locks(recorded: &Fixture) -> Vec<Lock> {
-    let revision = &recorded.revision;
-    let paths = views::lock_paths(revision, "", LockSort::Path);
-    paths.iter().map(|path| views::lock(revision, path, usize::MAX).unwrap()).collect()
-}
-
-fn queues(recorded: &Fixture) -> Vec<Queue> {
-    let revision = &recorded.revision;
-    let paths = views::queue_paths(revision, "", QueueSort::Path);
-    paths.iter().map(|path| views::queue(revision, path).unwrap()).collect()
-}
+use crate::fixture::{Fixture, fixture};
+use crate::support::{all_locks, all_queues, assert_contains, assert_nothing_found, at, with_tree};
 
 fn items(recorded: &Fixture, queue: &Queue) -> Vec<Item> {
     views::items(&recorded.revision, &queue.path, 0, usize::MAX).unwrap()
@@ -29,9 +17,9 @@ fn paths<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<&'a ZnodePath
 
 /// Checks that all locks have this kind and recipe, and the holders and waiters that the clients reported.
 fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
-    let recorded = Fixture::tree(name);
-    let locks = locks(&recorded);
-    assert_eq!(queues(&recorded), [], "there is no queue");
+    let recorded = Fixture::load(name);
+    let locks = all_locks(&recorded.revision);
+    assert_eq!(all_queues(&recorded.revision), [], "there is no queue");
     for lock in &locks {
         assert_eq!(lock.kind, kind, "{}", lock.path);
         assert!(lock.recipe.0.iter().any(|name| name == recipe), "{}: {}", lock.path, lock.recipe);
@@ -54,9 +42,9 @@ fn check_lock(name: &str, kind: LockKind, recipe: &str) -> Fixture {
 
 /// Checks that the only queue has this kind and recipe, and the depth and order that the clients reported.
 fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
-    let recorded = Fixture::tree(name);
-    assert_eq!(locks(&recorded), [], "there is no lock");
-    let [queue] = queues(&recorded).try_into().unwrap();
+    let recorded = Fixture::load(name);
+    assert_eq!(all_locks(&recorded.revision), [], "there is no lock");
+    let [queue] = all_queues(&recorded.revision).try_into().unwrap();
     assert_eq!(queue.kind, kind);
     assert!(queue.recipe.0.iter().any(|name| name == recipe), "{}", queue.recipe);
     let items = items(&recorded, &queue);
@@ -64,17 +52,11 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
     assert_eq!(queue.depth as usize, items.len());
     assert!(items.windows(2).all(|pair| pair[0].order(&pair[1]).is_lt()));
     if !recorded.expected["order"].is_null() {
-        recorded.assert_order("order", &items.iter().map(|item| &item.path).collect::<Vec<_>>());
+        assert_eq!(items.iter().map(|item| item.path.as_str()).collect::<Vec<_>>(), recorded.texts("order"));
     }
     let after_first = views::items_after(&recorded.revision, &queue.path, Some(&items[0].name), 9).unwrap();
     assert_eq!(after_first, items[1..]);
     (recorded, queue)
-}
-
-/// Checks that neither locks nor queues are recognised.
-fn check_nothing_found(recorded: &Fixture) {
-    assert_eq!(locks(recorded), []);
-    assert_eq!(queues(recorded), []);
 }
 
 macro_rules! locks_of {
@@ -114,7 +96,7 @@ locks_of! {
 #[test]
 fn kazoo_lock_without_session_is_reported() {
     let recorded = check_lock("kazoo-2.11-lock-nonephemeral", LockKind::Mutex, "kazoo.Lock");
-    let [lock] = locks(&recorded).try_into().unwrap();
+    let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.holders[0].session, None);
     assert_eq!(lock.findings[0].code, "persistent_contender");
 }
@@ -122,7 +104,7 @@ fn kazoo_lock_without_session_is_reported() {
 #[test]
 fn kazoo_self_wait_is_reported_but_no_deadlock() {
     let recorded = check_lock("kazoo-2.11-lock-self-deadlock", LockKind::Mutex, "kazoo.Lock");
-    let [lock] = locks(&recorded).try_into().unwrap();
+    let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.findings[0].code, "self_wait");
     assert_eq!(zooscope_model::deadlocks(&recorded.revision), []);
 }
@@ -147,7 +129,7 @@ fn curator_deadlock_of_two_sessions_is_found() {
 #[test]
 fn kazoo_semaphore() {
     let recorded = check_lock("kazoo-2.11-semaphore", LockKind::Semaphore, "kazoo.Semaphore");
-    let [lock] = locks(&recorded).try_into().unwrap();
+    let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.capacity, Some(2));
     assert_eq!(lock.waiters[0].waits_for.as_ref(), Some(&lock.path), "the first waiter watches the leases");
     assert_eq!(lock.waiters[1].waits_for.as_ref(), Some(&lock.waiters[0].path));
@@ -156,7 +138,7 @@ fn kazoo_semaphore() {
 #[test]
 fn salt_semaphore_with_persistent_leases() {
     let recorded = check_lock("salt-zk-concurrency", LockKind::Semaphore, "salt.zk_concurrency");
-    let [lock] = locks(&recorded).try_into().unwrap();
+    let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!((lock.confidence, lock.capacity), (Confidence::Certain, Some(2)));
     let holders: Vec<_> =
         lock.holders.iter().map(|lease| (lease.session, lease.identity.as_deref())).collect();
@@ -168,7 +150,7 @@ macro_rules! curator_semaphores {
         $(#[test]
         fn $test() {
             let recorded = check_lock($file, LockKind::Semaphore, "curator.InterProcessSemaphoreV2");
-            let [lock] = locks(&recorded).try_into().unwrap();
+            let [lock] = all_locks(&recorded.revision).try_into().unwrap();
             assert_eq!(lock.capacity.map(u64::from), recorded.expected["max_leases"].as_u64());
             assert_eq!(lock.waiters[0].state, MemberState::Pending);
         })*
@@ -184,7 +166,7 @@ curator_semaphores! {
 #[test]
 fn wedged_curator_semaphore_is_recognised() {
     // One tree shows a holder and a waiter. Only time shows that the semaphore is wedged.
-    let [lock] = locks(&Fixture::tree("curator-5.7-semaphore-wedged")).try_into().unwrap();
+    let [lock] = all_locks(&fixture("curator-5.7-semaphore-wedged")).try_into().unwrap();
     assert_eq!(lock.kind, LockKind::Semaphore);
     assert_eq!(lock.held_by + lock.blocked, 2);
 }
@@ -220,46 +202,38 @@ fn curator_priority_queue() {
     let priorities: Vec<_> = items.iter().map(|item| item.priority).collect();
     assert_eq!(priorities, [Some(-3), Some(0), Some(5), Some(1000)]);
     let payloads: Vec<_> = items.iter().map(|item| item.preview.text().unwrap().to_owned()).collect();
-    recorded.assert_texts("order_payload", &payloads);
+    assert_eq!(payloads, recorded.texts("order_payload"));
 }
 
 #[test]
 fn curator_delay_queue_is_sorted_by_time() {
-    let recorded = Fixture::tree("curator-5.7-delay-queue");
-    let [queue] = queues(&recorded).try_into().unwrap();
+    let recorded = Fixture::load("curator-5.7-delay-queue");
+    let [queue] = all_queues(&recorded.revision).try_into().unwrap();
     assert_eq!(queue.kind, QueueKind::Delay);
     let items = items(&recorded, &queue);
     assert!(items.windows(2).all(|pair| pair[0].not_before < pair[1].not_before));
     // The recording lists the items by name.
-    let mut times: Vec<i64> = recorded.expected["epochs_ms"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|time| time.as_i64().unwrap())
-        .collect();
+    let mut times: Vec<i64> = serde_json::from_value(recorded.expected["epochs_ms"].clone()).unwrap();
     times.sort_unstable();
     assert_eq!(items.iter().map(|item| item.not_before.unwrap().0).collect::<Vec<_>>(), times);
 }
 
 #[test]
 fn curator_queue_with_lock_path_shows_taken_items() {
-    let recorded = Fixture::tree("curator-5.7-queue-lockpath");
-    let [queue] = queues(&recorded).try_into().unwrap();
+    let recorded = Fixture::load("curator-5.7-queue-lockpath");
+    let [queue] = all_queues(&recorded.revision).try_into().unwrap();
     assert_eq!((queue.depth, queue.in_flight, queue.consumers), (3, Some(1), Some(1)));
-    let taken: Vec<_> = items(&recorded, &queue)
-        .into_iter()
-        .filter(|item| item.taken_by.is_some())
-        .map(|item| item.path)
-        .collect();
-    assert_eq!(taken[0].as_str(), recorded.expected["in_process"][0]["entry"].as_str().unwrap());
+    let mut taken = items(&recorded, &queue);
+    taken.retain(|item| item.taken_by.is_some());
+    assert_eq!(taken[0].path.as_str(), recorded.expected["in_process"][0]["entry"].as_str().unwrap());
     assert_eq!(taken.len(), 1);
-    assert_eq!(locks(&recorded), [], "the lock path is not a lock");
+    assert_eq!(all_locks(&recorded.revision), [], "the lock path is not a lock");
 }
 
 #[test]
 fn kazoo_locking_queue_shows_taken_items() {
-    let recorded = Fixture::tree("kazoo-2.11-locking-queue");
-    let [queue] = queues(&recorded).try_into().unwrap();
+    let recorded = Fixture::load("kazoo-2.11-locking-queue");
+    let [queue] = all_queues(&recorded.revision).try_into().unwrap();
     assert_eq!(queue.kind, QueueKind::Locking);
     assert_eq!((queue.depth, queue.in_flight, queue.consumers), (3, Some(1), Some(1)));
     let items = items(&recorded, &queue);
@@ -286,8 +260,8 @@ fn taskflow_job_board_shows_claims() {
 
 #[test]
 fn tooz_group_has_an_election() {
-    let recorded = Fixture::tree("tooz-group-election");
-    let [group, election] = locks(&recorded).try_into().unwrap();
+    let recorded = Fixture::load("tooz-group-election");
+    let [group, election] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!((group.kind, group.findings.len()), (LockKind::Group, 0));
     recorded.assert_paths("members", &paths(&group.holders));
     recorded.assert_paths("leader", &paths(&election.holders));
@@ -295,9 +269,9 @@ fn tooz_group_has_an_election() {
 
 /// Checks that the only group or barrier has the members that the clients reported, all in this state.
 fn check_group(name: &str, kind: LockKind, recipe: &str, key: &str, state: MemberState) -> Lock {
-    let recorded = Fixture::tree(name);
-    assert_eq!(queues(&recorded), []);
-    let [lock] = locks(&recorded).try_into().unwrap();
+    let recorded = Fixture::load(name);
+    assert_eq!(all_queues(&recorded.revision), []);
+    let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.kind, kind);
     assert_eq!(lock.recipe.to_string(), recipe);
     let members: Vec<_> = lock.holders.iter().chain(&lock.waiters).collect();
@@ -345,10 +319,10 @@ barriers_of! {
 
 #[test]
 fn set_partitioner_has_locks_and_a_group() {
-    let recorded = Fixture::tree("kazoo-2.11-set-partitioner");
-    assert_eq!(queues(&recorded), []);
+    let recorded = Fixture::load("kazoo-2.11-set-partitioner");
+    assert_eq!(all_queues(&recorded.revision), []);
     let (groups, partitions): (Vec<_>, Vec<_>) =
-        locks(&recorded).into_iter().partition(|lock| lock.kind == LockKind::Group);
+        all_locks(&recorded.revision).into_iter().partition(|lock| lock.kind == LockKind::Group);
     assert_eq!(groups[0].recipe.to_string(), "kazoo.SetPartitioner");
     assert_eq!((groups.len(), groups[0].holders.len(), partitions.len()), (1, 2, 3));
     for worker in &groups[0].holders {
@@ -359,40 +333,38 @@ fn set_partitioner_has_locks_and_a_group() {
             .map(|lock| lock.path.name())
             .collect();
         held.sort_unstable();
-        let expected = recorded.expected[name].as_array().unwrap().iter().map(|item| item.as_str().unwrap());
-        assert_eq!(held, expected.collect::<Vec<_>>());
+        assert_eq!(held, recorded.texts(name));
     }
 }
 
 #[test]
 fn kazoo_lease_shows_holder_and_end() {
-    let recorded = Fixture::tree("kazoo-2.11-nonblocking-lease");
-    let [lock] = locks(&recorded).try_into().unwrap();
+    let recorded = Fixture::load("kazoo-2.11-nonblocking-lease");
+    let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!((lock.kind, lock.recipe.to_string().as_str()), (LockKind::Lease, "kazoo.NonBlockingLease"));
     assert_eq!(lock.holders[0].identity.as_deref(), recorded.expected["holder"].as_str());
     assert_eq!(lock.holders[0].session, None);
     let runs = &lock.findings[0];
     assert_eq!(runs.code, "lease_runs");
-    assert!(runs.sentence.contains("2026-11-23 22:04:55 UTC"), "{}", runs.sentence);
+    assert_contains(&runs.sentence, "2026-11-23 22:04:55 UTC");
 }
 
 #[test]
 fn kazoo_multi_lease_has_one_lock_per_place() {
-    let recorded = Fixture::tree("kazoo-2.11-multi-nonblocking-lease");
-    let locks = locks(&recorded);
-    let obtained = recorded.expected["obtained"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter(|obtained| obtained.as_bool() == Some(true));
-    assert_eq!(locks.len(), obtained.count());
+    let recorded = Fixture::load("kazoo-2.11-multi-nonblocking-lease");
+    let locks = all_locks(&recorded.revision);
+    let obtained = recorded.expected["obtained"].as_array().unwrap();
+    assert_eq!(
+        locks.len(),
+        obtained.iter().filter_map(|obtained| obtained.as_bool()).filter(|obtained| *obtained).count()
+    );
     assert!(locks.iter().all(|lock| lock.recipe.0[0] == "kazoo.MultiNonBlockingLease" && lock.held_by == 1));
 }
 
 #[test]
 fn hadoop_elector_is_never_released() {
-    let recorded = Fixture::tree("hadoop-active-standby-elector");
-    let [lock] = locks(&recorded).try_into().unwrap();
+    let recorded = Fixture::load("hadoop-active-standby-elector");
+    let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(
         (lock.kind, lock.recipe.to_string().as_str()),
         (LockKind::Election, "hadoop.ActiveStandbyElector")
@@ -405,8 +377,8 @@ fn hadoop_elector_is_never_released() {
 
 #[test]
 fn patroni_leader_and_members_are_never_released() {
-    let recorded = Fixture::tree("patroni");
-    let [leader, members] = locks(&recorded).try_into().unwrap();
+    let recorded = Fixture::load("patroni");
+    let [leader, members] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!((leader.kind, members.kind), (LockKind::Election, LockKind::Group));
     recorded.assert_paths("holders", &paths(&leader.holders));
     recorded.assert_paths("members", &paths(&members.holders));
@@ -416,13 +388,13 @@ fn patroni_leader_and_members_are_never_released() {
 
 #[test]
 fn clickhouse_queues_and_election_allow_no_action() {
-    let recorded = Fixture::not_lock("clickhouse-replicated");
-    let [election] = locks(&recorded).try_into().unwrap();
+    let recorded = Fixture::load("clickhouse-replicated");
+    let [election] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(election.recipe.to_string(), "clickhouse.LeaderElection");
     assert_eq!(election.holders[0].identity.as_deref(), Some("r1"));
     assert!(election.hands_off.is_some() && election.findings.is_empty());
     // Nobody consumes the log, the blocks and the mutations of a table.
-    let queues = queues(&recorded);
+    let queues = all_queues(&recorded.revision);
     let found: Vec<_> =
         queues.iter().map(|queue| (queue.path.as_str(), queue.recipe.to_string(), queue.depth)).collect();
     let depth =
@@ -440,21 +412,21 @@ fn clickhouse_queues_and_election_allow_no_action() {
 }
 
 macro_rules! neither {
-    ($($test:ident: $read:ident($file:literal);)*) => {
+    ($($test:ident: $file:literal;)*) => {
         $(#[test]
         fn $test() {
-            check_nothing_found(&Fixture::$read($file));
+            assert_nothing_found(&fixture($file));
         })*
     };
 }
 
 neither! {
-    curator_barrier: tree("curator-5.7-barrier");
-    kazoo_barrier: tree("kazoo-2.11-barrier");
-    curator_service_discovery: not_lock("curator-5.4-service-discovery");
-    curator_persistent_node: not_lock("curator-5.7-persistent-node");
-    curator_shared_count: not_lock("curator-5.7-shared-count");
-    kazoo_counter: not_lock("kazoo-2.11-counter");
+    curator_barrier: "curator-5.7-barrier";
+    kazoo_barrier: "kazoo-2.11-barrier";
+    curator_service_discovery: "curator-5.4-service-discovery";
+    curator_persistent_node: "curator-5.7-persistent-node";
+    curator_shared_count: "curator-5.7-shared-count";
+    kazoo_counter: "kazoo-2.11-counter";
 }
 
 #[test]
@@ -470,14 +442,14 @@ fn idle_lock_and_empty_queue_stay_visible() {
     for (file, path) in
         [("kazoo-2.11-lock", "/r/kazoo-2.11/lock"), ("curator-5.7-queue", "/r/curator-5.7/queue")]
     {
-        let Fixture { revision, .. } = Fixture::tree(file);
-        let path = ZnodePath::parse(path).unwrap();
+        let revision = fixture(file);
+        let path = at(path);
         let before = (views::lock(&revision, &path, 9), views::queue(&revision, &path));
         let mut tree = revision.tree.clone();
         let children: Vec<String> =
             tree.get(&path).unwrap().children().map(|(name, _)| name.to_owned()).collect();
         children.iter().for_each(|name| assert!(tree.remove(&path.child(name).unwrap())));
-        let idle = revision.next(tree.clone(), revision.info.clone(), revision.at);
+        let idle = with_tree(&revision, tree.clone());
         match before {
             (Some(lock), None) => {
                 let now = views::lock(&idle, &path, 9).unwrap();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{
     RecordedChanges, RecordedMoment, RecordedZnode, Revision, TreeRules, view_content, views,
@@ -12,10 +13,10 @@ use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{Content, Finding, FindingSubject, Queue, SessionId, Severity, View, ZnodePath};
 
-use crate::declared::{declaration, declarations};
-use crate::fixture::Fixture;
+use crate::fixture::{Fixture, fixture};
 use crate::restricted::NameRules;
-use crate::test_tree::{TestTree, at, guid, hex, watches};
+use crate::support::{at, declaration, declarations, lock_at, watches};
+use crate::test_tree::{TestTree, guid, hex};
 
 type Znodes = BTreeMap<ZnodePath, RecordedZnode>;
 
@@ -61,7 +62,7 @@ fn assert_same_views(live: &Revision, znodes: &Znodes, label: &str) {
 #[test]
 fn recorded_fixtures_have_the_same_views() {
     for file in Fixture::files() {
-        let live = Fixture::named(&file).revision;
+        let live = fixture(&file);
         assert_same_views(&live, &recorded_znodes(&live), &file);
     }
 }
@@ -150,10 +151,10 @@ impl Clients {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
-    fn recorded_changes_show_every_revision(steps in proptest::collection::vec(step(), 1..40)) {
+    fn recorded_changes_show_every_revision(steps in vec(step(), 1..40)) {
         let mut clients = Clients::default();
         for directory in ["/l/places/leases", "/l/places/locks", "/l/few-__lock__", "/queue/entries", "/queue/taken"] {
             clients.zk.dir(directory);
@@ -207,7 +208,7 @@ fn declared_lock_is_recorded_with_its_declaration() {
     let mutex = declaration("jobs", "/jobs", DeclaredKind::Mutex, "[a-z]-(?<sequence>[0-9]+)");
     let live = zk.revision();
     let live = live.with_declarations(declarations([mutex]), live.at);
-    assert_eq!(views::lock(&live, &at("/jobs"), 9).unwrap().holders[0].name, "b-7");
+    assert_eq!(lock_at(&live, "/jobs").holders[0].name, "b-7");
     assert_same_views(&live, &recorded_znodes(&live), "declared");
 }
 

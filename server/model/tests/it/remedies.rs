@@ -1,61 +1,45 @@
 //! Remedies for the holders of locks, cures for blocked locks, and evicting sessions.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use zooscope_model::{Revision, SessionReport, plan, views};
+use zooscope_model::{Revision, plan, views};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
+use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{
-    Action, ClientInfo, Confidence, Lock, LockKind, MemberState, Plan, PlanMessage, Refusal, RefusalCode,
-    SessionId, Step, Target, Timestamp, ZnodePath,
+    Action, ClientInfo, Confidence, LockKind, MemberState, Plan, Refusal, RefusalCode, SessionId, Step,
+    Timestamp, ZnodePath,
 };
 
-use crate::fixture::Fixture;
-use crate::test_tree::{TestTree, after_seconds, at, client_report, guid, hex, watches};
-
-fn first_lock(revision: &Revision) -> Lock {
-    let paths = views::lock_paths(revision, "", LockSort::Path);
-    views::lock(revision, &paths[0], usize::MAX).unwrap()
-}
-
-fn holder_remedies(revision: &Revision, lock: &ZnodePath) -> HolderRemedies {
-    views::remedies(revision, lock).0.swap_remove(0)
-}
+use crate::fixture::{Fixture, fixture};
+use crate::support::{
+    after_seconds, assert_contains, at, client_report, codes, first_lock, target, watches, with_report,
+    with_same_reports,
+};
+use crate::test_tree::{TestTree, guid, hex};
 
 pub(crate) fn remedy(revision: &Revision, lock: &ZnodePath, kind: RemedyKind) -> Remedy {
-    let remedies = holder_remedies(revision, lock).remedies;
+    let remedies = views::remedies(revision, lock).0.swap_remove(0).remedies;
     let kinds: Vec<RemedyKind> = remedies.iter().map(|remedy| remedy.kind).collect();
     assert_eq!(kinds, [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release], "the gentlest first");
     remedies.into_iter().find(|remedy| remedy.kind == kind).unwrap()
-}
-
-fn target(revision: &Revision, path: &str) -> Target {
-    let stat = revision.tree.get(&at(path)).unwrap().stat();
-    Target { path: at(path), czxid: stat.czxid, version: stat.version, session: stat.owner() }
 }
 
 pub(crate) fn release(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
     plan(revision, "c", &Action::Release(target(revision, path)))
 }
 
+fn cure(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
+    plan(revision, "c", &Action::Cure(target(revision, path)))
+}
+
 pub(crate) fn evict(revision: &Revision, session: i64) -> Result<Plan, Refusal> {
     plan(revision, "c", &Action::Evict(SessionTarget { session: SessionId(session) }))
 }
 
-pub(crate) fn codes(messages: &[PlanMessage]) -> Vec<&str> {
-    messages.iter().map(|message| message.code.as_str()).collect()
-}
-
-pub(crate) fn with_report(revision: &Revision, report: SessionReport) -> Revision {
-    let at = report.at;
-    revision.with_session_report(Arc::new(report), at)
-}
-
 #[test]
 fn only_listening_holders_are_asked_to_release() {
-    let revision = Fixture::tree("curator-5.7-mutex-revocable").revision;
+    let revision = fixture("curator-5.7-mutex-revocable");
     let lock = first_lock(&revision);
     let (path, holder) = (&lock.path, &lock.holders[0]);
     let own = holder.session.unwrap().0;
@@ -78,7 +62,7 @@ fn only_listening_holders_are_asked_to_release() {
 
     let refused = remedy(&watched_by(&[7]), path, RemedyKind::Revoke);
     assert_eq!((refused.offered, refused.code, refused.target), (false, Some(RefusalCode::NotAllowed), None));
-    assert!(refused.why.contains("does not watch its own znode"), "{}", refused.why);
+    assert_contains(&refused.why, "does not watch its own znode");
     // Without the reports of all servers after the lock was acquired, the holder may listen.
     let mut partial = watches(&revision, path.as_str(), 5, &[]);
     partial.watches.values_mut().for_each(|watches| watches.complete = false);
@@ -103,7 +87,7 @@ fn revoke_is_repeated_but_never_overwrites_data() {
     zk.create(&name(0), 1, b"10.0.0.7");
     let now = zk.revision();
     let refused = plan(&now, "c", &Action::Revoke(target(&now, &name(0)))).unwrap_err();
-    assert!(refused.detail.contains("has data"), "{}", refused.detail);
+    assert_contains(&refused.detail, "has data");
 }
 
 #[test]
@@ -121,13 +105,13 @@ fn only_curator_mutexes_can_be_revoked() {
         "zk-recipes-write-lock",
         "rust-zookeeper-client-curator-latch",
     ] {
-        let revision = Fixture::tree(file).revision;
+        let revision = fixture(file);
         let lock = first_lock(&revision);
         let revoke = remedy(&revision, &lock.path, RemedyKind::Revoke);
         assert_eq!((revoke.offered, revoke.code), (false, Some(RefusalCode::NotAllowed)), "{file}");
     }
-    let latch = first_lock(&Fixture::tree("curator-5.7-leader-latch").revision).path;
-    let why = remedy(&Fixture::tree("curator-5.7-leader-latch").revision, &latch, RemedyKind::Revoke).why;
+    let latch = first_lock(&fixture("curator-5.7-leader-latch")).path;
+    let why = remedy(&fixture("curator-5.7-leader-latch"), &latch, RemedyKind::Revoke).why;
     assert!(why.contains("would then never lead"), "{why}");
 }
 
@@ -152,14 +136,15 @@ fn stop_remedy_shows_client_and_ephemerals() {
     let stop = remedy(&with_report(&now, client_report(1, connected.clone())), &at("/l"), RemedyKind::Stop);
     assert_eq!((stop.client.as_deref(), stop.server.as_deref()), (Some("10.2.0.7:51234"), Some("zk1:2181")));
     assert_eq!(stop.expires, None, "the session of a connected client does not expire");
-    assert!(stop.why.contains("10.2.0.7:51234") && stop.why.contains("4 s"), "{}", stop.why);
+    assert_contains(&stop.why, "10.2.0.7:51234");
+    assert_contains(&stop.why, "4 s");
 
     let lost = ClientInfo { client: None, server: None, connected: Some(false), ..connected };
     let stop = remedy(&with_report(&now, client_report(1, lost.clone())), &at("/l"), RemedyKind::Stop);
     assert_eq!(stop.expires, lost.expires);
-    assert!(stop.why.contains("Waiting may be enough"), "{}", stop.why);
+    assert_contains(&stop.why, "Waiting may be enough");
 
-    let revision = Fixture::tree("kazoo-2.11-lock-nonephemeral").revision;
+    let revision = fixture("kazoo-2.11-lock-nonephemeral");
     let stop = remedy(&revision, &first_lock(&revision).path, RemedyKind::Stop);
     assert_eq!((stop.offered, stop.code), (false, Some(RefusalCode::NotAllowed)));
 }
@@ -180,7 +165,7 @@ fn release_warnings_describe_each_library() {
         ("zk-recipes-write-lock", "(`isOwner`)", "new holder keeps the lock"),
         ("rust-zookeeper-client-curator-lock", "Curator still reports", "guarded writes"),
     ] {
-        let revision = Fixture::tree(file).revision;
+        let revision = fixture(file);
         let holder = &first_lock(&revision).holders[0];
         let planned = release(&revision, holder.path.as_str()).unwrap();
         // No server reported its watches.
@@ -195,11 +180,11 @@ fn release_warnings_describe_each_library() {
 #[test]
 fn non_holders_are_refused_with_reason() {
     let refused = |file: &str, path: &str| {
-        let revision = Fixture::tree(file).revision;
+        let revision = fixture(file);
         release(&revision, path).map(|plan| plan.steps).unwrap_err().detail
     };
     let waiter = |file: &str| {
-        let revision = Fixture::tree(file).revision;
+        let revision = fixture(file);
         let waiter = first_lock(&revision).waiters.pop().unwrap();
         release(&revision, waiter.path.as_str()).unwrap_err().detail
     };
@@ -237,7 +222,7 @@ fn non_holders_are_refused_with_reason() {
 #[test]
 fn likely_and_system_locks_have_no_remedies() {
     for file in Fixture::files() {
-        let revision = Fixture::named(&file).revision;
+        let revision = fixture(&file);
         for path in views::lock_paths(&revision, "", LockSort::Path) {
             let lock = views::lock(&revision, &path, usize::MAX).unwrap();
             let (remedies, cures) = views::remedies(&revision, &path);
@@ -277,18 +262,8 @@ fn evict_releases_all_locks_of_session() {
     let now = zk.revision();
     let planned = evict(&now, 1).unwrap();
     assert_eq!(planned.subject, at("/a/four"));
-    let deleted: BTreeSet<&str> = planned
-        .deleted_znodes()
-        .map(|znode| znode.path.parent().unwrap())
-        .map(|path| match path.as_str() {
-            "/a/one" => "one",
-            "/a/two" => "two",
-            "/a/three" => "three",
-            "/a/four" => "four",
-            other => panic!("{other}"),
-        })
-        .collect();
-    assert_eq!(deleted.len(), 4);
+    let locks: BTreeSet<_> = planned.deleted_znodes().map(|znode| znode.path.parent().unwrap()).collect();
+    assert_eq!(locks, BTreeSet::from(["/a/one", "/a/two", "/a/three", "/a/four"].map(at)));
     assert_eq!(planned.deleted_znodes().count(), 5, "two leases, and only the first contender of `three`");
     assert!(planned.identities.iter().all(|znode| znode.session == Some(SessionId(1))));
     let pins = planned.steps.iter().filter(|step| matches!(step, Step::Pin { .. })).count();
@@ -329,7 +304,7 @@ fn evict_beyond_one_transaction_is_refused() {
     }
     let refused = evict(&zk.revision(), 1).unwrap_err();
     assert_eq!(refused.code, RefusalCode::DataTooLarge);
-    assert!(refused.detail.contains("1001"), "{}", refused.detail);
+    assert_contains(&refused.detail, "1001");
     let mut zk = TestTree::default();
     let long = "x".repeat(2_000);
     for lock in 0..600 {
@@ -340,29 +315,28 @@ fn evict_beyond_one_transaction_is_refused() {
 
 #[test]
 fn wedged_semaphore_is_cured_by_pending_lease() {
-    let revision = Fixture::tree("curator-5.7-semaphore-wedged").revision;
+    let revision = fixture("curator-5.7-semaphore-wedged");
     let lock = first_lock(&revision).path;
     let pending = first_lock(&revision).waiters.remove(0);
     assert_eq!(pending.state, MemberState::Pending);
-    let cure =
-        |revision: &Revision| plan(revision, "c", &Action::Cure(target(revision, pending.path.as_str())));
-    assert_eq!(cure(&revision).unwrap_err().code, RefusalCode::NotAllowed, "the lease may still be granted");
+    assert_eq!(
+        cure(&revision, pending.path.as_str()).unwrap_err().code,
+        RefusalCode::NotAllowed,
+        "the lease may still be granted"
+    );
     let now = after_seconds(revision, 125);
     let (_, cures) = views::remedies(&now, &lock);
     let [offered] = cures.as_slice() else { panic!("{cures:?}") };
     assert!(offered.offered && offered.kind == RemedyKind::Cure);
     assert_eq!(offered.target.as_ref().unwrap().path, pending.path);
-    let planned = cure(&now).unwrap();
+    let planned = cure(&now, pending.path.as_str()).unwrap();
     assert_eq!(planned.steps, [Step::Delete { path: pending.path.clone(), version: 0 }]);
     assert_eq!(codes(&planned.effects), ["counts_again", "queues_again"]);
     // The supposed holder may also be pending.
     let holder = first_lock(&now).holders.remove(0);
     let planned = release(&now, holder.path.as_str()).unwrap();
     assert!(codes(&planned.warnings).contains(&"cure_first"), "{:?}", planned.warnings);
-    assert_eq!(
-        plan(&now, "c", &Action::Cure(target(&now, holder.path.as_str()))).unwrap_err().code,
-        RefusalCode::NotAllowed
-    );
+    assert_eq!(cure(&now, holder.path.as_str()).unwrap_err().code, RefusalCode::NotAllowed);
     assert_eq!(release(&now, pending.path.as_str()).unwrap_err().code, RefusalCode::NotHolder);
 }
 
@@ -374,36 +348,25 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     zk.ephemeral(&name("lock", 2), 3);
     let (reader, writer) = (name("rlock", 1), name("lock", 2));
     let now = zk.revision();
-    let with_reports = |watched: &[(&str, &[i64])]| {
-        let first = with_report(&now, watches(&now, "/l", 2, watched));
-        with_report(&first, watches(&now, "/l", 5, watched))
-    };
-    let healthy = with_reports(&[(&reader, &[3])]);
+    let healthy = with_same_reports(&now, "/l", &[(&reader, &[3])]);
     assert_eq!(views::remedies(&healthy, &at("/l")).1, []);
-    assert_eq!(
-        plan(&healthy, "c", &Action::Cure(target(&now, &writer))).unwrap_err().code,
-        RefusalCode::NotAllowed
-    );
+    assert_eq!(cure(&healthy, &writer).unwrap_err().code, RefusalCode::NotAllowed);
 
-    let stuck = with_reports(&[(&reader, &[3]), (&writer, &[2])]);
+    let stuck = with_same_reports(&now, "/l", &[(&reader, &[3]), (&writer, &[2])]);
     let found = views::findings(&stuck, Some("watches_later"), 9).rows;
     assert_eq!(found[0].members, [at(&reader), at(&writer)], "{found:?}");
     let (_, cures) = views::remedies(&stuck, &at("/l"));
     assert_eq!(cures[0].target, Some(target(&now, &writer)));
-    let planned = plan(&stuck, "c", &Action::Cure(target(&now, &writer))).unwrap();
+    let planned = cure(&stuck, &writer).unwrap();
     assert!(
         matches!(planned.steps.as_slice(), [Step::Pin { .. }, Step::Delete { path, .. }] if path.as_str() == writer)
     );
     assert_eq!(codes(&planned.effects), ["reader_goes_on", "queues_again"]);
-    assert_eq!(
-        plan(&stuck, "c", &Action::Cure(target(&now, &reader))).unwrap_err().code,
-        RefusalCode::NotAllowed
-    );
+    assert_eq!(cure(&stuck, &reader).unwrap_err().code, RefusalCode::NotAllowed);
     // The session may watch the writer because of its other contender.
     zk.ephemeral(&name("lock", 3), 2);
     let several = zk.after(&now);
-    let first = with_report(&several, watches(&several, "/l", 2, &[(&writer, &[2])]));
-    let several = with_report(&first, watches(&several, "/l", 5, &[(&writer, &[2])]));
+    let several = with_same_reports(&several, "/l", &[(&writer, &[2])]);
     assert_eq!(views::remedies(&several, &at("/l")).1, []);
 }
 
@@ -419,18 +382,8 @@ fn readers_after_released_writer_acquire_together() {
     let now = zk.revision();
     let planned = release(&now, &name("lock", 0)).unwrap();
     let effects = codes(&planned.effects);
-    assert_eq!(
-        effects,
-        [
-            "next_holder",
-            "next_holder",
-            "next_holder",
-            "more_next_holders",
-            "still_waiting",
-            "old_release",
-            "session_lives"
-        ]
-    );
+    assert_eq!(effects[..3], ["next_holder"; 3]);
+    assert_eq!(effects[3..], ["more_next_holders", "still_waiting", "old_release", "session_lives"]);
     assert!(planned.effects[3].sentence.starts_with("2 more"));
     assert!(planned.effects[4].sentence.starts_with("1 client"));
 }

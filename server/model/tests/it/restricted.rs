@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{Revision, Tree, TreeRules, view_content, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
-use crate::fixture::info;
 use crate::properties::{apply, assert_totals, change, path, views};
-use crate::test_tree::{TestTree, at};
+use crate::support::{at, info, lock_at};
+use crate::test_tree::TestTree;
 
 /// Hides znodes whose name contains `hidden`, and masks znodes named `masked` with everything below them.
 #[derive(Debug, Clone, Copy, Default)]
@@ -44,11 +45,11 @@ fn live(before: &Revision, tree: &Tree) -> Arc<Revision> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
     fn updated_restricted_revision_equals_new_one(
-        batches in proptest::collection::vec(proptest::collection::vec(change(), 1..12), 1..6),
+        batches in vec(vec(change(), 1..12), 1..6),
         hidden in prop_oneof![Just("s"), Just("leases"), Just("-lock-"), Just("0000000001")],
         masked in prop_oneof![Just("a"), Just("s"), Just("locks")],
         at in path(),
@@ -89,14 +90,14 @@ fn hidden_or_masked_holder_still_holds() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
     let full = Arc::new(zk.revision());
-    let lock = views::lock(&full, &at("/l"), 10).unwrap();
+    let lock = lock_at(&full, "/l");
     let rules = NameRules { hidden: &lock.holders[0].name, ..NameRules::default() };
     let restricted = Revision::restricted(&full, &rules, None);
-    let visible = views::lock(&restricted, &at("/l"), 10).unwrap();
+    let visible = lock_at(&restricted, "/l");
     assert_eq!((visible.holders.len(), visible.waiters.len()), (0, 2), "the second contender still waits");
     assert_eq!(visible.waiters[0].waits_for, None);
     let masked = Revision::restricted(&full, &NameRules { masked: "l", ..NameRules::default() }, None);
-    let masked = views::lock(&masked, &at("/l"), 10).unwrap();
+    let masked = lock_at(&masked, "/l");
     assert_eq!(masked.holders[0].path, lock.holders[0].path);
 }
 

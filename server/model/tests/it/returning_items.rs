@@ -4,9 +4,10 @@ use zooscope_model::{Revision, is_item_away, is_item_free, plan_following};
 use zooscope_protocol::action::{DeadLetter, QueueEnd, Requeue};
 use zooscope_protocol::{Action, Plan, RefusalCode, Severity, Step, Target, Timestamp};
 
-use crate::findings::{expect_finding, find, findings};
-use crate::item_plans::{item, target, try_plan};
-use crate::test_tree::{TestTree, after_seconds, at};
+use crate::support::{
+    after_seconds, assert_contains, at, expect_finding, find, findings, framed, item, try_plan,
+};
+use crate::test_tree::TestTree;
 
 const CODE: &str = "poison_loop";
 
@@ -42,13 +43,8 @@ impl FailingQueue {
     }
 
     fn target(&self) -> Target {
-        target(&item(&self.now, "/q", 0))
+        Target::from(&item(&self.now, "/q", 0))
     }
-}
-
-fn framed(data: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(data.len()).unwrap().to_be_bytes();
-    [&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat()
 }
 
 fn try_plan_following(now: &Revision, action: &Action) -> Result<Plan, RefusalCode> {
@@ -65,7 +61,7 @@ fn requeued_item_is_reported_after_five_returns() {
     queue.requeue(b"poison");
     let finding = expect_finding(&queue.now, CODE);
     assert_eq!((finding.severity, &finding.members), (Severity::Warn, &vec![at(&queue.path())]));
-    assert!(finding.sentence.contains("likely"), "{}", finding.sentence);
+    assert_contains(&finding.sentence, "likely");
     assert_eq!(find(&after_seconds(queue.now, 700), CODE), None, "its last return is too old");
 }
 
@@ -141,12 +137,12 @@ fn repeatedly_returned_entry_is_reported() {
     let finding = expect_finding(&now, CODE);
     assert_eq!(finding.severity, Severity::Warn);
     assert_eq!(finding.members, [at("/q/entries/entry-100-0000000000")]);
-    assert!(finding.sentence.contains("at least 5 times"), "{}", finding.sentence);
+    assert_contains(&finding.sentence, "at least 5 times");
     // An action on it waits until it is free. One on another taken item is refused.
     zk.ephemeral(mark, 7);
     zk.ephemeral("/q/taken/entry-100-0000000001", 8);
     now = zk.after(&now);
-    let actions = [0, 1].map(|index| Action::Requeue(target(&item(&now, "/q", index)).into()));
+    let actions = [0, 1].map(|index| Action::Requeue(Target::from(&item(&now, "/q", index)).into()));
     assert_eq!(try_plan_following(&now, &actions[1]), Err(RefusalCode::Taken));
     assert_eq!((is_item_free(&now, &actions[0]), is_item_free(&now, &actions[1])), (Some(false), None));
     let plan = try_plan_following(&now, &actions[0]).unwrap();

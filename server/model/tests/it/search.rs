@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{SearchQuery, Tree, Znode, search};
 use zooscope_protocol::search::SearchPage;
@@ -9,7 +10,8 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::properties::{apply, change};
 use crate::restricted::NameRules;
-use crate::test_tree::{TestTree, at};
+use crate::support::at;
+use crate::test_tree::TestTree;
 
 type Matches = fn(&ZnodePath, &Znode) -> bool;
 
@@ -52,12 +54,12 @@ fn search_all(tree: &Tree, query: &str) -> SearchPage {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(400))]
 
     /// The tree changes before each page.
     #[test]
     fn pages_equal_a_walk(
-        batches in proptest::collection::vec(proptest::collection::vec(change(), 0..12), 1..6),
+        batches in vec(vec(change(), 0..12), 1..6),
         (text, matches) in proptest::sample::select(QUERIES.to_vec()),
         limit in 1..4_usize,
         znodes in 1..9_u32,
@@ -133,13 +135,7 @@ fn excerpt_surrounds_match_in_binary_data() {
     let excerpt = page.items[0].data.as_ref().unwrap();
     assert_eq!((excerpt.before.chars().count(), excerpt.matched.as_str()), (30, "Größe"));
     assert!(excerpt.after.starts_with("=7xx"));
-    assert_eq!(
-        [&excerpt.before, &excerpt.matched, &excerpt.after]
-            .map(|text| text.chars().count())
-            .iter()
-            .sum::<usize>(),
-        200
-    );
+    assert_eq!(format!("{}{}{}", excerpt.before, excerpt.matched, excerpt.after).chars().count(), 200);
     let name = search_all(&zk.tree, "SIZE").items.remove(0).name.unwrap();
     assert_eq!([name.before, name.matched, name.after], ["my-", "size", ""]);
     assert_eq!(search_all(&zk.tree, r"/(?-u)\xff=?G/").items.len(), 1);

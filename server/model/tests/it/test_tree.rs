@@ -2,20 +2,16 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{LockWatches, PutResult, Record, Revision, SessionReport, Tree};
-use zooscope_protocol::{ClientInfo, ClusterStatus, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+use zooscope_model::{PutResult, Record, Revision, Tree};
+use zooscope_protocol::{ClusterStatus, Stat, Timestamp, ZnodePath, Zxid};
 
-use crate::fixture::info;
+use crate::support::{at, info, live_revision};
 
 /// The tree of a ZooKeeper server. Each transaction takes one second.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct TestTree {
     pub(crate) tree: Tree,
     zxid: i64,
-}
-
-pub(crate) fn at(text: &str) -> ZnodePath {
-    ZnodePath::parse(text).unwrap()
 }
 
 /// The UUID of a kazoo object.
@@ -34,7 +30,6 @@ impl TestTree {
         Timestamp(1_700_000_000_000 + self.zxid * 1_000)
     }
 
-    /// Advances the clock.
     pub(crate) fn advance(&mut self, seconds: i64) {
         self.zxid += seconds;
     }
@@ -113,40 +108,21 @@ impl TestTree {
         self.kazoo(&format!("{path}-__lock__"), waiters);
     }
 
+    /// The path of a child, by the order of creation.
+    pub(crate) fn nth_child(&self, directory: &str, index: usize) -> String {
+        let znode = self.tree.get(&at(directory)).unwrap();
+        let mut names: Vec<_> = znode.children().map(|(name, child)| (child.stat().czxid, name)).collect();
+        names.sort_unstable();
+        format!("{directory}/{}", names[index].1)
+    }
+
     /// The first live revision of this tree.
     pub(crate) fn revision(&self) -> Revision {
-        let first = Revision::first(info(ClusterStatus::Scanning), self.now());
-        first.next(self.tree.clone(), info(ClusterStatus::Live), self.now())
+        live_revision(self.tree.clone(), self.now())
     }
 
     /// The next revision, with this tree.
     pub(crate) fn after(&self, before: &Revision) -> Revision {
         before.next(self.tree.clone(), info(ClusterStatus::Live), self.now())
     }
-}
-
-/// The revision after some seconds without a change.
-pub(crate) fn after_seconds(revision: Revision, seconds: i64) -> Revision {
-    let start = revision.at;
-    (1..=seconds).fold(revision, |now, second| now.tick(Timestamp(start.0 + second * 1_000)).unwrap())
-}
-
-/// A report of all servers about the watches at a lock.
-pub(crate) fn watches(
-    revision: &Revision,
-    lock: &str,
-    seconds: i64,
-    watched: &[(&str, &[i64])],
-) -> SessionReport {
-    let at_time = Timestamp(revision.at.0 + seconds * 1_000);
-    let by_path = watched
-        .iter()
-        .map(|(path, sessions)| (at(path), sessions.iter().map(|session| SessionId(*session)).collect()));
-    let watches = LockWatches { at: at_time, complete: true, by_path: by_path.collect() };
-    SessionReport { at: at_time, watches: [(at(lock), watches)].into(), ..SessionReport::default() }
-}
-
-/// A report about the client of one session.
-pub(crate) fn client_report(session: i64, client: ClientInfo) -> SessionReport {
-    SessionReport { clients: [(SessionId(session), client)].into(), ..SessionReport::default() }
 }

@@ -1,10 +1,12 @@
 //! A built tree equals its source, and shares unchanged subtrees with the previous tree.
 
+use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{OpenDirectory, Tree, TreeBuilder, TreeSlot, diff};
 use zooscope_protocol::ZnodePath;
 
-use crate::properties::{apply, assert_totals, change};
+use crate::properties::{apply, assert_totals, change, tree_of};
+use crate::support::at;
 
 /// A request of a scan.
 enum ScanRequest {
@@ -55,12 +57,11 @@ fn copy_of(tree: &Tree) -> Tree {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn built_tree_equals_source(changes in proptest::collection::vec(change(), 0..40), later in proptest::collection::vec(change(), 0..12), seed in any::<u64>()) {
-        let mut before = Tree::default();
-        changes.iter().for_each(|change| apply(&mut before, change));
+    fn built_tree_equals_source(changes in vec(change(), 0..40), later in vec(change(), 0..12), seed in any::<u64>()) {
+        let before = tree_of(&changes);
         let mut after = before.clone();
         later.iter().for_each(|change| apply(&mut after, change));
 
@@ -79,7 +80,7 @@ proptest! {
 
 #[test]
 fn large_directory_is_mostly_shared() {
-    let path = |n: usize| ZnodePath::parse(&format!("/d/n{n:05}")).unwrap();
+    let path = |n: usize| at(&format!("/d/n{n:05}"));
     let mut before = Tree::default();
     before.put(&path(0).parent().unwrap(), zooscope_model::Record::default());
     for n in 0..5_000 {

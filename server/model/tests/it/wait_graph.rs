@@ -7,15 +7,12 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::{Deadlock, WaitGraph};
 use zooscope_protocol::{FindingSubject, LockKind, MemberState, SessionId, Severity, ZnodePath};
 
-use crate::fixture::Fixture;
-use crate::test_tree::{TestTree, after_seconds, at, guid, hex};
-
-fn graph(revision: &Revision) -> WaitGraph {
-    views::waits(revision)
-}
+use crate::fixture::{Fixture, fixture};
+use crate::support::{after_seconds, assert_contains, at, client_report, lock_at};
+use crate::test_tree::{TestTree, guid, hex};
 
 fn behind(revision: &Revision, session: i64) -> u32 {
-    let graph = graph(revision);
+    let graph = views::waits(revision);
     graph.sessions.iter().find(|node| node.session == SessionId(session)).unwrap().behind
 }
 
@@ -44,7 +41,7 @@ fn kazoo_locks_without_identifiers_are_not_a_deadlock() {
     zk.kazoo("/l/a", &[1, 2]);
     zk.kazoo("/l/b", &[3, 4]);
     assert_eq!(deadlocks(&zk.revision()), []);
-    assert_eq!(edges(&graph(&zk.revision())), [(2, 1, true, false), (4, 3, true, false)]);
+    assert_eq!(edges(&views::waits(&zk.revision())), [(2, 1, true, false), (4, 3, true, false)]);
 }
 
 #[test]
@@ -69,7 +66,7 @@ fn lowest_number_holds_not_lowest_uuid() {
     let mut zk = TestTree::default();
     zk.create(&format!("/l/{}__lock__0000000000", hex(0xffff)), 1, b"A");
     zk.create(&format!("/l/{}__lock__0000000001", hex(0x1)), 2, b"B");
-    let graph = graph(&zk.revision());
+    let graph = views::waits(&zk.revision());
     assert_eq!(edges(&graph), [(2, 1, true, false)]);
     let root = &graph.sessions[0];
     assert_eq!((root.identity.as_deref(), root.root, root.behind), (Some("A"), true, 1));
@@ -103,7 +100,7 @@ fn semaphore_with_all_holders_stuck_is_deadlock() {
     zk.kazoo("/a", &[1, 2, 3]);
     let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
     assert_eq!(sessions_of(&deadlock).len(), 2);
-    assert!(graph(&zk.revision()).sessions.iter().all(|node| node.deadlocked));
+    assert!(views::waits(&zk.revision()).sessions.iter().all(|node| node.deadlocked));
 }
 
 #[test]
@@ -114,8 +111,8 @@ fn two_readers_both_hold() {
     }
     zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000002", guid(7)), 3);
     let revision = zk.revision();
-    assert_eq!(views::lock(&revision, &at("/l"), 9).unwrap().held_by, 2);
-    assert_eq!(edges(&graph(&revision)), [(3, 1, true, false), (3, 2, true, false)]);
+    assert_eq!(lock_at(&revision, "/l").held_by, 2);
+    assert_eq!(edges(&views::waits(&revision)), [(3, 1, true, false), (3, 2, true, false)]);
     assert_eq!(deadlocks(&revision), []);
 }
 
@@ -134,21 +131,13 @@ fn readers_waiting_to_write_are_deadlocked() {
     // If one reader is released, the other one still blocks the first writer.
     assert_eq!(deadlock.victim, None);
     let finding = views::findings(&after_seconds(now, 1), Some("deadlock"), 9).rows.remove(0);
-    assert!(
-        finding.sentence.contains("does not resolve this; end the process of one of the sessions"),
-        "{}",
-        finding.sentence
-    );
+    assert_contains(&finding.sentence, "does not resolve this; end the process of one of the sessions");
 
     let mut released = zk.clone();
     released.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
     let stuck = views::findings(&released.revision(), Some("self_wait"), 9).rows.remove(0);
-    assert!(
-        stuck.sentence.contains("behind _c_0000000a")
-            && stuck.sentence.contains("of session 0x0000000000000001"),
-        "{}",
-        stuck.sentence
-    );
+    assert_contains(&stuck.sentence, "behind _c_0000000a");
+    assert_contains(&stuck.sentence, "of session 0x0000000000000001");
 
     zk.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
     zk.delete(&format!("/l/_c_{}-__WRIT__0000000010", guid(10)));
@@ -162,12 +151,7 @@ fn semaphore_with_free_lease_blocks_nobody() {
     zk.kazoo("/m", &[2, 1]);
     let full = zk.revision();
     assert_eq!(deadlocks(&full), [], "session 9 can return its lease");
-    let lease = zk.tree.get(&at("/s")).unwrap().children();
-    let lease = lease
-        .filter(|(_, znode)| znode.stat().owner() == Some(SessionId(9)))
-        .map(|(name, _)| name.to_owned());
-    let lease: Vec<String> = lease.collect();
-    zk.delete(&format!("/s/{}", lease[0]));
+    zk.delete(&zk.nth_child("/s", 1));
     let with_free_lease = zk.after(&full);
     assert_eq!(deadlocks(&with_free_lease), [], "session 2 is about to get the free lease");
     zk.create("/s/11111111111111111111111111111111", 1, b"");
@@ -219,9 +203,9 @@ fn pending_lease_waits_since_it_queued() {
     zk.advance(3_600);
     zk.ephemeral(&format!("/s/leases/_c_{}-lease-0000000001", guid(4)), 2);
     let now = zk.revision();
-    let lock = views::lock(&now, &at("/s"), 9).unwrap();
+    let lock = lock_at(&now, "/s");
     assert_eq!((lock.waiters[0].state, lock.waiting_since), (MemberState::Pending, Some(queued)));
-    assert_eq!(graph(&now).edges[0].since, queued);
+    assert_eq!(views::waits(&now).edges[0].since, queued);
     let finding = views::findings(&after_seconds(now, 1), Some("waiting_long"), 9).rows.remove(0);
     assert_eq!(finding.severity, Severity::Critical);
 }
@@ -234,7 +218,7 @@ fn curator_reader_holds_beside_its_own_writer() {
         zk.ephemeral(&format!("/l/_c_{}-__WRIT__0000000001", guid(2)), 2);
         zk.ephemeral(&format!("/l/_c_{}-__READ__{number:010}", guid(3)), 1);
         let now = zk.revision();
-        let lock = views::lock(&now, &at("/l"), 9).unwrap();
+        let lock = lock_at(&now, "/l");
         (
             lock.held_by,
             lock.blocked,
@@ -260,11 +244,7 @@ fn deadlock_is_reported_with_victim() {
     let findings = views::findings(&second, Some("deadlock"), 9);
     assert_eq!(findings.rows[0].severity, Severity::Critical);
     assert_eq!(findings.rows[0].about, FindingSubject::Sessions(vec![SessionId(1), SessionId(2)]));
-    assert!(
-        findings.rows[0].sentence.contains("holds /l/a and waits for /l/b"),
-        "{}",
-        findings.rows[0].sentence
-    );
+    assert_contains(&findings.rows[0].sentence, "holds /l/a and waits for /l/b");
     let victim = deadlock.victim.unwrap();
     assert!(findings.rows[0].members.contains(&victim.member));
     assert!(findings.rows[0].sentence.contains(&victim.sentence));
@@ -275,8 +255,7 @@ fn deadlock_of_new_znodes_is_new() {
     let mut zk = abba_deadlock();
     let first = zk.revision();
     assert_eq!(deadlocks(&first).len(), 1);
-    let name = zk.tree.get(&at("/l/b")).unwrap().children().nth(1).unwrap().0.to_owned();
-    zk.delete(&format!("/l/b/{name}"));
+    zk.delete(&zk.nth_child("/l/b", 1));
     zk.ephemeral(&format!("/l/b/{}__lock__0000000009", hex(99)), 1);
     let second = zk.after(&first);
     assert!(!deadlocks(&second)[0].confirmed, "session 1 has a new contender");
@@ -311,12 +290,8 @@ fn deadlock_of_protected_locks_has_no_victim() {
 #[test]
 fn only_recorded_deadlocks_are_found() {
     for file in Fixture::files() {
-        let found = deadlocks(&Fixture::named(&file).revision).len();
-        assert_eq!(
-            found,
-            usize::from(file.contains("mutex-deadlock") || file.contains("deadlock3")),
-            "{file}"
-        );
+        let found = deadlocks(&fixture(&file)).len();
+        assert_eq!(found, usize::from(file.contains("mutex-deadlock")), "{file}");
     }
 }
 
@@ -338,7 +313,7 @@ fn blocked_contenders_are_counted_transitively() {
     assert_eq!([1, 2, 3, 4, 5, 6].map(|session| behind(&revision, session)), [5, 4, 3, 2, 1, 0]);
     let order = views::lock_paths(&revision, "", LockSort::Blocked);
     assert_eq!(order, ["/l/a", "/l/b", "/l/c", "/l/d"].map(at));
-    let graph = graph(&revision);
+    let graph = views::waits(&revision);
     assert_eq!(graph.sessions[0].session, SessionId(1), "the session that blocks the most is first");
     let roots: Vec<i64> = graph.sessions.iter().filter(|node| node.root).map(|node| node.session.0).collect();
     assert_eq!(roots, [1, 7]);
@@ -376,8 +351,7 @@ fn session_shows_locks_client_and_ephemerals() {
     let client =
         zooscope_protocol::ClientInfo { client: Some("10.0.0.9:4711".to_owned()), ..Default::default() };
     let revision = zk.revision();
-    let revision = revision
-        .with_session_report(std::sync::Arc::new(crate::test_tree::client_report(2, client)), revision.at);
+    let revision = revision.with_session_report(std::sync::Arc::new(client_report(2, client)), revision.at);
     let detail = views::session(&revision, SessionId(2));
     let session = *detail.session.unwrap();
     assert_eq!((session.holds, session.waits), (vec![at("/l/b")], vec![at("/l/a")]));
@@ -385,7 +359,7 @@ fn session_shows_locks_client_and_ephemerals() {
     assert_eq!(session.client_info.client.as_deref(), Some("10.0.0.9:4711"));
     assert_eq!((detail.holds.len(), detail.waits.len(), detail.ephemerals.len()), (1, 1, 3));
     assert_eq!(detail.holds[0].member.client.as_deref(), Some("10.0.0.9:4711"));
-    let lock = views::lock(&revision, &at("/l/b"), 9).unwrap();
+    let lock = lock_at(&revision, "/l/b");
     assert_eq!(lock.holders[0].client.as_deref(), Some("10.0.0.9:4711"));
 
     let ids = |query: &str| {
@@ -400,7 +374,7 @@ fn session_shows_locks_client_and_ephemerals() {
 
 #[test]
 fn pending_lease_and_its_waiter_count_once() {
-    let recorded = Fixture::tree("curator-5.7-semaphore");
+    let recorded = Fixture::load("curator-5.7-semaphore");
     let path = &views::lock_paths(&recorded.revision, "", LockSort::Path)[0];
     let lock = views::lock(&recorded.revision, path, 99).unwrap();
     let pending = lock.waiters[0].clone();
@@ -426,7 +400,7 @@ fn wait_analysis_handles_ten_thousand_locks() {
     zk.kazoo("/crowd", &sessions);
     let revision = zk.revision();
     let start = Instant::now();
-    let graph = graph(&revision);
+    let graph = views::waits(&revision);
     let took = start.elapsed();
     assert_eq!(graph.sessions.len(), WaitGraph::MAX_SESSIONS);
     assert_eq!(graph.left_out as usize, 5_001 + 10_000 + 5_001 - WaitGraph::MAX_SESSIONS);

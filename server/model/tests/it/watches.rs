@@ -6,21 +6,15 @@ use zooscope_model::{Revision, SessionReport};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{SessionId, Severity};
 
-use crate::declared::{declaration, declarations};
-use crate::findings::{expect_finding, find, findings, nth_child};
-use crate::test_tree::{TestTree, at, guid, hex, watches};
+use crate::support::{
+    Watches, assert_contains, at, declaration, declarations, expect_finding, find, findings, lock_at,
+    watches, with_report, with_same_reports,
+};
+use crate::test_tree::{TestTree, guid, hex};
 
 /// The revision after two reports of the servers, a few seconds apart.
-fn with_reports(revision: &Revision, reports: [SessionReport; 2]) -> Revision {
-    reports.into_iter().fold(revision.with_session_report(Arc::default(), revision.at), |now, report| {
-        let at = report.at;
-        now.with_session_report(Arc::new(report), at)
-    })
-}
-
-/// The revision after two equal reports.
-fn with_same_reports(revision: &Revision, lock: &str, watched: &[(&str, &[i64])]) -> Revision {
-    with_reports(revision, [2, 5].map(|seconds| watches(revision, lock, seconds, watched)))
+fn with_reports(revision: &Revision, [first, second]: [SessionReport; 2]) -> Revision {
+    with_report(&with_report(revision, first), second)
 }
 
 #[test]
@@ -28,12 +22,12 @@ fn waiter_without_watch_never_wakes() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
     let now = zk.revision();
-    let (first, second) = (nth_child(&zk, "/l", 0), nth_child(&zk, "/l", 1));
-    let healthy: &[(&str, &[i64])] = &[(&first, &[2]), (&second, &[3])];
+    let (first, second) = (zk.nth_child("/l", 0), zk.nth_child("/l", 1));
+    let healthy: Watches<'_> = &[(&first, &[2]), (&second, &[3])];
     assert_eq!(findings(&with_same_reports(&now, "/l", healthy)), []);
-    let silent: &[(&str, &[i64])] = &[(&first, &[2])];
+    let silent: Watches<'_> = &[(&first, &[2])];
     let finding = expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
-    assert_eq!((finding.severity, finding.members), (Severity::Critical, vec![at(&nth_child(&zk, "/l", 2))]));
+    assert_eq!((finding.severity, finding.members), (Severity::Critical, vec![at(&zk.nth_child("/l", 2))]));
 
     let once = with_reports(&now, [watches(&now, "/l", 2, healthy), watches(&now, "/l", 5, silent)]);
     assert_eq!(findings(&once), [], "one report is not enough");
@@ -52,8 +46,8 @@ fn declared_lock_has_no_silent_waiters() {
     let ours = declaration("ours", "/l", DeclaredKind::Mutex, r".*__(?<sequence>\d{10})");
     let now = zk.revision();
     let declared = now.with_declarations(declarations([ours]), now.at);
-    let silent = nth_child(&zk, "/l", 0);
-    let silent: &[(&str, &[i64])] = &[(&silent, &[2])];
+    let silent = zk.nth_child("/l", 0);
+    let silent: Watches<'_> = &[(&silent, &[2])];
     expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
     assert_eq!(findings(&with_same_reports(&declared, "/l", silent)), []);
 }
@@ -86,16 +80,12 @@ fn watching_session_without_znode_is_reported() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2]);
     let now = zk.revision();
-    let first = nth_child(&zk, "/l", 0);
-    let watched: &[(&str, &[i64])] = &[(&first, &[2, 9])];
+    let first = zk.nth_child("/l", 0);
+    let watched: Watches<'_> = &[(&first, &[2, 9])];
     let finding = expect_finding(&with_same_reports(&now, "/l", watched), "phantom_waiter");
     assert!(finding.sentence.contains(&SessionId(9).to_string()));
     assert_eq!(finding.severity, Severity::Info);
-    assert!(
-        finding.sentence.contains("Most likely it stopped waiting after a timeout"),
-        "{}",
-        finding.sentence
-    );
+    assert_contains(&finding.sentence, "Most likely it stopped waiting after a timeout");
     let once =
         with_reports(&now, [watches(&now, "/l", 2, &[(&first, &[2])]), watches(&now, "/l", 5, watched)]);
     assert_eq!(find(&once, "phantom_waiter"), None);
@@ -107,22 +97,17 @@ fn many_watches_of_one_znode_are_reported() {
     let sessions: Vec<i64> = (1..=40).collect();
     zk.kazoo("/l", &sessions);
     let now = zk.revision();
-    let first = nth_child(&zk, "/l", 0);
+    let first = zk.nth_child("/l", 0);
     let herd = |count: usize| find(&with_same_reports(&now, "/l", &[(&first, &sessions[1..=count])]), "herd");
     assert_eq!(herd(10), None);
     assert!(herd(30).unwrap().sentence.starts_with("30 sessions watch "));
-}
-
-/// The paths of the first children, by the order of creation.
-fn children(zk: &TestTree, directory: &str, count: usize) -> Vec<String> {
-    (0..count).map(|index| nth_child(zk, directory, index)).collect()
 }
 
 #[test]
 fn predecessor_that_just_left_is_not_a_problem() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
-    let [first, second] = children(&zk, "/l", 2).try_into().unwrap();
+    let [first, second] = [0, 1].map(|index| zk.nth_child("/l", index));
     let now = with_same_reports(&zk.revision(), "/l", &[(&first, &[2]), (&second, &[3])]);
     assert_eq!(findings(&now), []);
     // Session 2 times out. Session 3 wakes and watches the first contender.
@@ -160,10 +145,9 @@ fn repeated_report_counts_once() {
     assert_eq!(find(&once, "never_wakes"), None);
     let both = once.with_session_report(second.clone(), second.at);
     let repeated = both.with_session_report(second.clone(), second.at);
-    assert_eq!(
-        (expect_finding(&both, "never_wakes"), expect_finding(&repeated, "never_wakes").severity),
-        (expect_finding(&repeated, "never_wakes"), Severity::Critical)
-    );
+    let finding = expect_finding(&repeated, "never_wakes");
+    assert_eq!(finding, expect_finding(&both, "never_wakes"));
+    assert_eq!(finding.severity, Severity::Critical);
 }
 
 #[test]
@@ -177,7 +161,7 @@ fn waiters_with_child_watches_are_not_a_problem() {
             zk.ephemeral(&format!("{path}/{name}{number:010}"), number + 1);
         }
         let now = zk.revision();
-        assert_eq!(zooscope_model::views::lock(&now, &at(path), 9).unwrap().waiters.len(), 2, "{path}");
+        assert_eq!(lock_at(&now, path).waiters.len(), 2, "{path}");
         assert_eq!(findings(&with_same_reports(&now, path, &[])), [], "{path}");
     }
 }
@@ -194,7 +178,7 @@ fn observers_of_elections_are_not_a_phantoms() {
     assert_eq!(findings(&with_same_reports(&zk.revision(), "/hbase/rs", &[("/hbase/rs/h,1,2", &[5])])), []);
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[1, 2], &[3, 4]);
-    let (lease, first) = (nth_child(&zk, "/s", 0), nth_child(&zk, "/s-__lock__", 0));
+    let (lease, first) = (zk.nth_child("/s", 0), zk.nth_child("/s-__lock__", 0));
     let now = with_same_reports(&zk.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
     assert!(
         expect_finding(&now, "phantom_waiter").sentence.contains(&SessionId(8).to_string()),

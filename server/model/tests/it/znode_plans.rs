@@ -6,16 +6,11 @@ use zooscope_model::{Restoration, Revision, SavedZnode, TreeLimit, deletable_tre
 use zooscope_protocol::action::{Batch, Create, CreateMode, Restore, SetData};
 use zooscope_protocol::{Action, Bytes, Plan, PlanMessage, RefusalCode, Step, Target, Zxid};
 
-use crate::item_plans::try_plan;
-use crate::test_tree::{TestTree, at, watches};
-
-fn seen(revision: &Revision, path: &str) -> Target {
-    let stat = *revision.tree.get(&at(path)).unwrap().stat();
-    Target { path: at(path), czxid: stat.czxid, version: stat.version, session: stat.owner() }
-}
+use crate::support::{assert_contains, at, target, try_plan, watches};
+use crate::test_tree::TestTree;
 
 fn set_data(revision: &Revision, path: &str, data: &[u8]) -> Result<Plan, RefusalCode> {
-    let target = seen(revision, path);
+    let target = target(revision, path);
     try_plan(revision, &Action::SetData(SetData { target, data: Bytes(data.to_vec()) }))
 }
 
@@ -24,11 +19,11 @@ fn create(revision: &Revision, path: &str, mode: CreateMode) -> Result<Plan, Ref
 }
 
 fn delete(revision: &Revision, path: &str) -> Result<Plan, RefusalCode> {
-    try_plan(revision, &Action::Delete(seen(revision, path)))
+    try_plan(revision, &Action::Delete(target(revision, path)))
 }
 
 fn delete_tree(revision: &Revision, path: &str) -> Result<Plan, RefusalCode> {
-    try_plan(revision, &Action::DeleteTree(seen(revision, path)))
+    try_plan(revision, &Action::DeleteTree(target(revision, path)))
 }
 
 fn has(messages: &[PlanMessage], code: &str) -> bool {
@@ -62,7 +57,7 @@ fn set_data_checks_version_and_content() {
     assert_eq!(set_data(&revision, "/app/config", br#"{"size": 1}"#), Err(RefusalCode::SameData));
     let large = vec![0; SetData::MAX_DATA + 1];
     assert_eq!(set_data(&revision, "/app/config", &large), Err(RefusalCode::DataTooLarge));
-    let target = Target { version: 1, ..seen(&revision, "/app/config") };
+    let target = Target { version: 1, ..target(&revision, "/app/config") };
     let stale = Action::SetData(SetData { target, data: Bytes::default() });
     assert_eq!(try_plan(&revision, &stale), Err(RefusalCode::Changed));
 
@@ -76,8 +71,7 @@ fn set_data_checks_version_and_content() {
 #[test]
 fn members_and_system_znodes_refuse_changes() {
     let revision = app().revision();
-    let contender = revision.tree.get(&at("/app/lock")).unwrap().children().next().unwrap().0.to_owned();
-    let contender = format!("/app/lock/{contender}");
+    let contender = app().nth_child("/app/lock", 0);
     for path in [&contender, "/app/queue/entry-100-0000000000", "/", "/zookeeper/quota", "/zooscope/ops"] {
         assert_eq!(set_data(&revision, path, b"x"), Err(RefusalCode::NotAllowed), "{path}");
         assert_eq!(delete_tree(&revision, path), Err(RefusalCode::NotAllowed), "{path}");
@@ -140,7 +134,7 @@ fn subtree_is_deleted_deepest_first() {
     assert_eq!(deleted, [&at("/app/config/db"), &at("/app/config")]);
     assert_eq!((plan.identities[0].path.as_str(), &*plan.confirm.expected), ("/app/config", "2"));
     let ephemerals = delete_tree(&revision, "/app/live").unwrap().warnings.remove(0);
-    assert!(ephemerals.sentence.contains("0x0000000000000007"), "{}", ephemerals.sentence);
+    assert_contains(&ephemerals.sentence, "0x0000000000000007");
 
     tree.dir("/app/config/new");
     let changed = tree.after(&revision);
@@ -173,11 +167,12 @@ fn large_subtree_needs_a_bulk_job() {
     tree.dir("/many/more");
     let larger = tree.after(&revision);
     assert_eq!(delete_tree(&larger, "/many"), Err(RefusalCode::UseBulk));
-    let deletable = deletable_tree(&larger, &seen(&larger, "/many"), TreeLimit::BULK).unwrap();
+    let deletable = deletable_tree(&larger, &target(&larger, "/many"), TreeLimit::BULK).unwrap();
     assert_eq!(deletable.znodes.len(), 1_001);
 
     // A part of the subtree may contain a parent whose children are deleted by an earlier part.
-    let actions = vec![Action::Delete(seen(&larger, "/many/more")), Action::Delete(seen(&larger, "/many"))];
+    let actions =
+        vec![Action::Delete(target(&larger, "/many/more")), Action::Delete(target(&larger, "/many"))];
     let part = Action::Batch(Batch { actions });
     assert_eq!(try_plan(&larger, &part), Err(RefusalCode::NotEmpty));
     assert_eq!(zooscope_model::plan_tree_part(&larger, "demo", &part).unwrap().steps.len(), 2);
@@ -199,7 +194,7 @@ fn restore_refuses_to_overwrite_changes() {
         acl_version: 0,
         acl: Vec::new(),
     };
-    let czxid = seen(&revision, "/app/config").czxid;
+    let czxid = target(&revision, "/app/config").czxid;
     // The saved znode had the version before the action.
     let plan = restore(&revision, Restoration::SetData, &[saved("/app/config", czxid, -1)]).unwrap();
     assert!(matches!(plan.steps[0], Step::SetData { version: 0, .. }));

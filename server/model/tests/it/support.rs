@@ -1,0 +1,158 @@
+//! Helpers that several test modules share.
+
+use std::sync::Arc;
+
+use zooscope_model::{
+    Declarations, DeclaredRecipe, LockWatches, Record, Revision, SessionReport, Tree, plan, views,
+};
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::{
+    Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, Item, Lock, Plan, PlanMessage,
+    Queue, RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,
+};
+
+/// Paths with the sessions that watch them.
+pub(crate) type Watches<'a> = &'a [(&'a str, &'a [i64])];
+
+pub(crate) fn at(text: &str) -> ZnodePath {
+    ZnodePath::parse(text).unwrap()
+}
+
+/// The revision after some seconds without a change.
+pub(crate) fn after_seconds(revision: Revision, seconds: i64) -> Revision {
+    let start = revision.at;
+    (1..=seconds).fold(revision, |now, second| now.tick(Timestamp(start.0 + second * 1_000)).unwrap())
+}
+
+/// A report of all servers about the watches at a lock.
+pub(crate) fn watches(revision: &Revision, lock: &str, seconds: i64, watched: Watches<'_>) -> SessionReport {
+    let time = Timestamp(revision.at.0 + seconds * 1_000);
+    let by_path = watched
+        .iter()
+        .map(|(path, sessions)| (at(path), sessions.iter().map(|session| SessionId(*session)).collect()));
+    let watches = LockWatches { at: time, complete: true, by_path: by_path.collect() };
+    SessionReport { at: time, watches: [(at(lock), watches)].into(), ..SessionReport::default() }
+}
+
+/// A report about the client of one session.
+pub(crate) fn client_report(session: i64, client: ClientInfo) -> SessionReport {
+    SessionReport { clients: [(SessionId(session), client)].into(), ..SessionReport::default() }
+}
+
+pub(crate) fn info(status: ClusterStatus) -> ClusterInfo {
+    ClusterInfo { name: "recorded".to_owned(), status, ..ClusterInfo::default() }
+}
+
+pub(crate) fn with_report(revision: &Revision, report: SessionReport) -> Revision {
+    let at = report.at;
+    revision.with_session_report(Arc::new(report), at)
+}
+
+/// The revision after two equal reports, a few seconds apart.
+pub(crate) fn with_same_reports(revision: &Revision, lock: &str, watched: Watches<'_>) -> Revision {
+    let first = with_report(revision, watches(revision, lock, 2, watched));
+    with_report(&first, watches(revision, lock, 5, watched))
+}
+
+pub(crate) fn live_revision(tree: Tree, at: Timestamp) -> Revision {
+    Revision::first(info(ClusterStatus::Scanning), at).next(tree, info(ClusterStatus::Live), at)
+}
+
+/// The next revision, at the same time.
+pub(crate) fn with_tree(revision: &Revision, tree: Tree) -> Revision {
+    revision.next(tree, revision.info.clone(), revision.at)
+}
+
+pub(crate) fn lock_at(revision: &Revision, path: &str) -> Lock {
+    views::lock(revision, &at(path), usize::MAX).unwrap()
+}
+
+pub(crate) fn first_lock(revision: &Revision) -> Lock {
+    all_locks(revision).remove(0)
+}
+
+pub(crate) fn all_locks(revision: &Revision) -> Vec<Lock> {
+    let paths = views::lock_paths(revision, "", LockSort::Path);
+    paths.iter().map(|path| lock_at(revision, path.as_str())).collect()
+}
+
+pub(crate) fn all_queues(revision: &Revision) -> Vec<Queue> {
+    let paths = views::queue_paths(revision, "", QueueSort::Path);
+    paths.iter().map(|path| views::queue(revision, path).unwrap()).collect()
+}
+
+pub(crate) fn target(revision: &Revision, path: &str) -> Target {
+    let stat = revision.tree.get(&at(path)).unwrap().stat();
+    Target { path: at(path), czxid: stat.czxid, version: stat.version, session: stat.owner() }
+}
+
+pub(crate) fn codes(messages: &[PlanMessage]) -> Vec<&str> {
+    messages.iter().map(|message| message.code.as_str()).collect()
+}
+
+pub(crate) fn item(revision: &Revision, queue: &str, index: usize) -> Item {
+    views::items(revision, &at(queue), index, 1).unwrap().remove(0)
+}
+
+pub(crate) fn try_plan(revision: &Revision, action: &Action) -> Result<Plan, RefusalCode> {
+    plan(revision, "demo", action).map_err(|refusal| refusal.code)
+}
+
+pub(crate) fn findings(revision: &Revision) -> Vec<Finding> {
+    views::findings(revision, None, usize::MAX).rows
+}
+
+/// The only finding of a code, if there is one.
+pub(crate) fn find(revision: &Revision, code: &str) -> Option<Finding> {
+    let mut found = views::findings(revision, Some(code), usize::MAX).rows;
+    assert!(found.len() < 2, "{found:?}");
+    found.pop()
+}
+
+pub(crate) fn expect_finding(revision: &Revision, code: &str) -> Finding {
+    find(revision, code).unwrap_or_else(|| panic!("no {code} in {:?}", findings(revision)))
+}
+
+pub(crate) fn declaration(name: &str, path: &str, kind: DeclaredKind, members: &str) -> Declaration {
+    Declaration {
+        name: name.to_owned(),
+        path: path.to_owned(),
+        kind,
+        members: members.to_owned(),
+        readers: None,
+        persistent: false,
+        capacity: None,
+        identity: IdentityDecoder::Utf8,
+        unique_names: false,
+    }
+}
+
+pub(crate) fn declarations(all: impl IntoIterator<Item = Declaration>) -> Arc<Declarations> {
+    let with =
+        |declarations: Declarations, one| declarations.with(DeclaredRecipe::new(one).unwrap()).unwrap();
+    Arc::new(all.into_iter().fold(Declarations::default(), with))
+}
+
+pub(crate) fn framed(data: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(data.len()).unwrap().to_be_bytes();
+    [&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat()
+}
+
+/// Its creation time in milliseconds equals its czxid.
+pub(crate) fn record(czxid: i64, ephemeral_owner: i64, data: &[u8]) -> Record {
+    let (ctime, data_length) = (Timestamp(czxid), i32::try_from(data.len()).unwrap());
+    let stat = Stat { czxid: Zxid(czxid), ctime, ephemeral_owner, data_length, ..Stat::default() };
+    Record { stat, data: data.into(), readable: true }
+}
+
+#[track_caller]
+pub(crate) fn assert_nothing_found(revision: &Revision) {
+    assert_eq!((all_locks(revision), all_queues(revision)), (vec![], vec![]));
+}
+
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in {text:?}");
+}
