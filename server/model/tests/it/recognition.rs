@@ -59,38 +59,34 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
     (recorded, queue)
 }
 
-macro_rules! locks_of {
-    ($($test:ident: $file:literal, $kind:ident, $recipe:literal;)*) => {
-        $(#[test]
-        fn $test() {
-            check_lock($file, LockKind::$kind, $recipe);
-        })*
-    };
-}
-
-locks_of! {
-    kazoo_lock: "kazoo-2.11-lock", Mutex, "kazoo.Lock";
-    idle_kazoo_lock: "kazoo-2.11-lock-idle", Mutex, "kazoo.Lock";
-    kazoo_election: "kazoo-2.11-election", Mutex, "kazoo.Election";
-    kazoo_read_write: "kazoo-2.11-rwlock", ReadWrite, "kazoo.ReadLock";
-    kazoo_read_write_with_writer: "kazoo-2.11-rwlock-writer-holds", ReadWrite, "kazoo.ReadLock";
-    curator_mutex: "curator-5.7-mutex", Mutex, "curator.InterProcessMutex";
-    reentrant_curator_mutex: "curator-5.7-mutex-reentrant", Mutex, "curator.InterProcessMutex";
-    revocable_curator_mutex: "curator-5.7-mutex-revocable", Mutex, "curator.InterProcessMutex";
-    curator_multi_lock: "curator-5.7-multilock", Mutex, "curator.InterProcessMutex";
-    curator_leader_selector: "curator-5.7-leader-selector", Mutex, "curator.LeaderSelector";
-    curator_leader_latch: "curator-5.7-leader-latch", Election, "curator.LeaderLatch";
-    curator_read_write: "curator-5.7-rwlock", ReadWrite, "curator.InterProcessReadWriteLock";
-    curator_read_write_downgraded: "curator-5.7-rwlock-downgrade", ReadWrite, "curator.InterProcessReadWriteLock";
-    go_zookeeper: "go-zookeeper-lock", Mutex, "go-zookeeper.Lock";
-    zookeeper_write_lock: "zk-recipes-write-lock", Mutex, "zookeeper.WriteLock";
-    zookeeper_election: "zk-recipes-election", Election, "zookeeper.LeaderElectionSupport";
-    zookeeper_client_as_curator: "rust-zookeeper-client-curator-lock", Mutex, "zookeeper-client.Lock";
-    zookeeper_client_as_latch: "rust-zookeeper-client-curator-latch", Election, "curator.LeaderLatch";
-    zookeeper_client_shared: "rust-zookeeper-client-shared", Mutex, "zookeeper-client.Lock";
-    zookeeper_client_custom: "rust-zookeeper-client-custom", Mutex, "zookeeper-client.Lock";
-    k3zkutil_locks_in_one_directory: "k3zkutil-locks", Mutex, "k3zkutil.ZKLock";
-    k3zkutil_lock: "k3zkutil-lock", Mutex, "k3zkutil.ZKLock";
+#[test]
+fn locks_match_client_reports() {
+    for (file, kind, recipe) in [
+        ("kazoo-2.11-lock", LockKind::Mutex, "kazoo.Lock"),
+        ("kazoo-2.11-lock-idle", LockKind::Mutex, "kazoo.Lock"),
+        ("kazoo-2.11-election", LockKind::Mutex, "kazoo.Election"),
+        ("kazoo-2.11-rwlock", LockKind::ReadWrite, "kazoo.ReadLock"),
+        ("kazoo-2.11-rwlock-writer-holds", LockKind::ReadWrite, "kazoo.ReadLock"),
+        ("curator-5.7-mutex", LockKind::Mutex, "curator.InterProcessMutex"),
+        ("curator-5.7-mutex-reentrant", LockKind::Mutex, "curator.InterProcessMutex"),
+        ("curator-5.7-mutex-revocable", LockKind::Mutex, "curator.InterProcessMutex"),
+        ("curator-5.7-multilock", LockKind::Mutex, "curator.InterProcessMutex"),
+        ("curator-5.7-leader-selector", LockKind::Mutex, "curator.LeaderSelector"),
+        ("curator-5.7-leader-latch", LockKind::Election, "curator.LeaderLatch"),
+        ("curator-5.7-rwlock", LockKind::ReadWrite, "curator.InterProcessReadWriteLock"),
+        ("curator-5.7-rwlock-downgrade", LockKind::ReadWrite, "curator.InterProcessReadWriteLock"),
+        ("go-zookeeper-lock", LockKind::Mutex, "go-zookeeper.Lock"),
+        ("zk-recipes-write-lock", LockKind::Mutex, "zookeeper.WriteLock"),
+        ("zk-recipes-election", LockKind::Election, "zookeeper.LeaderElectionSupport"),
+        ("rust-zookeeper-client-curator-lock", LockKind::Mutex, "zookeeper-client.Lock"),
+        ("rust-zookeeper-client-curator-latch", LockKind::Election, "curator.LeaderLatch"),
+        ("rust-zookeeper-client-shared", LockKind::Mutex, "zookeeper-client.Lock"),
+        ("rust-zookeeper-client-custom", LockKind::Mutex, "zookeeper-client.Lock"),
+        ("k3zkutil-locks", LockKind::Mutex, "k3zkutil.ZKLock"),
+        ("k3zkutil-lock", LockKind::Mutex, "k3zkutil.ZKLock"),
+    ] {
+        check_lock(file, kind, recipe);
+    }
 }
 
 #[test]
@@ -145,22 +141,15 @@ fn salt_semaphore_with_persistent_leases() {
     assert_eq!(holders, [(None, Some("m0")), (None, Some("m1"))]);
 }
 
-macro_rules! curator_semaphores {
-    ($($test:ident: $file:literal;)*) => {
-        $(#[test]
-        fn $test() {
-            let recorded = check_lock($file, LockKind::Semaphore, "curator.InterProcessSemaphoreV2");
-            let [lock] = all_locks(&recorded.revision).try_into().unwrap();
-            assert_eq!(lock.capacity.map(u64::from), recorded.expected["max_leases"].as_u64());
-            assert_eq!(lock.waiters[0].state, MemberState::Pending);
-        })*
-    };
-}
-
-curator_semaphores! {
-    curator_semaphore: "curator-5.7-semaphore";
-    curator_semaphore_with_one_lease: "curator-5.7-semaphore-mutex";
-    curator_semaphore_with_shared_count: "curator-5.7-semaphore-sharedcount";
+#[test]
+fn curator_semaphore_has_pending_lease() {
+    for file in ["curator-5.7-semaphore", "curator-5.7-semaphore-mutex", "curator-5.7-semaphore-sharedcount"]
+    {
+        let recorded = check_lock(file, LockKind::Semaphore, "curator.InterProcessSemaphoreV2");
+        let [lock] = all_locks(&recorded.revision).try_into().unwrap();
+        assert_eq!(lock.capacity.map(u64::from), recorded.expected["max_leases"].as_u64());
+        assert_eq!(lock.waiters[0].state, MemberState::Pending);
+    }
 }
 
 #[test]
@@ -171,20 +160,16 @@ fn wedged_curator_semaphore_is_recognised() {
     assert_eq!(lock.held_by + lock.blocked, 2);
 }
 
-macro_rules! queues_of {
-    ($($test:ident: $file:literal, $kind:ident, $recipe:literal;)*) => {
-        $(#[test]
-        fn $test() {
-            check_queue($file, QueueKind::$kind, $recipe);
-        })*
-    };
-}
-
-queues_of! {
-    curator_queue: "curator-5.7-queue", Fifo, "curator.DistributedQueue";
-    curator_id_queue: "curator-5.7-id-queue", Id, "curator.DistributedIdQueue";
-    curator_simple_queue: "curator-5.7-simple-queue", Fifo, "curator.SimpleDistributedQueue";
-    zookeeper_queue: "zk-recipes-queue", Fifo, "zookeeper.DistributedQueue";
+#[test]
+fn queues_match_client_reports() {
+    for (file, kind, recipe) in [
+        ("curator-5.7-queue", QueueKind::Fifo, "curator.DistributedQueue"),
+        ("curator-5.7-id-queue", QueueKind::Id, "curator.DistributedIdQueue"),
+        ("curator-5.7-simple-queue", QueueKind::Fifo, "curator.SimpleDistributedQueue"),
+        ("zk-recipes-queue", QueueKind::Fifo, "zookeeper.DistributedQueue"),
+    ] {
+        check_queue(file, kind, recipe);
+    }
 }
 
 #[test]
@@ -280,41 +265,37 @@ fn check_group(name: &str, kind: LockKind, recipe: &str, key: &str, state: Membe
     lock
 }
 
-macro_rules! groups_of {
-    ($($test:ident: $file:literal, $recipe:literal;)*) => {
-        $(#[test]
-        fn $test() {
-            let group = check_group($file, LockKind::Group, $recipe, "members", MemberState::Present);
-            assert!(group.findings.is_empty());
-        })*
-    };
+#[test]
+fn groups_match_client_reports() {
+    for (file, recipe) in [
+        ("kazoo-2.11-party", "kazoo.Party"),
+        ("kazoo-2.11-shallow-party", "kazoo.ShallowParty"),
+        ("curator-5.7-group-member", "curator.GroupMember or zookeeper-docs.GroupMembership"),
+    ] {
+        let group = check_group(file, LockKind::Group, recipe, "members", MemberState::Present);
+        assert!(group.findings.is_empty());
+    }
 }
 
-groups_of! {
-    kazoo_party: "kazoo-2.11-party", "kazoo.Party";
-    kazoo_shallow_party: "kazoo-2.11-shallow-party", "kazoo.ShallowParty";
-    curator_group_member: "curator-5.7-group-member", "curator.GroupMember or zookeeper-docs.GroupMembership";
-}
-
-macro_rules! barriers_of {
-    ($($test:ident: $filling:literal, $full:literal, $recipe:literal;)*) => {
-        $(#[test]
-        fn $test() {
-            let lock = |file, state| check_group(file, LockKind::Barrier, $recipe, "participants", state);
-            let filling = lock($filling, MemberState::Waiting);
-            let ready = filling.path.child("ready").unwrap();
-            assert!(filling.waiters.iter().all(|waiter| waiter.waits_for.as_ref() == Some(&ready)));
-            assert_eq!((filling.held_by, filling.confidence), (0, Confidence::Likely));
-            let full = lock($full, MemberState::Holding);
-            assert_eq!((full.blocked, full.confidence), (0, Confidence::Certain));
-            assert!(full.hands_off.is_some() && full.findings.is_empty());
-        })*
-    };
-}
-
-barriers_of! {
-    kazoo_double_barrier: "kazoo-2.11-double-barrier-entering", "kazoo-2.11-double-barrier-ready", "kazoo.DoubleBarrier";
-    curator_double_barrier: "curator-5.7-double-barrier-entering", "curator-5.7-double-barrier-ready", "curator.DistributedDoubleBarrier";
+#[test]
+fn double_barrier_opens_when_ready_exists() {
+    for (filling, full, recipe) in [
+        ("kazoo-2.11-double-barrier-entering", "kazoo-2.11-double-barrier-ready", "kazoo.DoubleBarrier"),
+        (
+            "curator-5.7-double-barrier-entering",
+            "curator-5.7-double-barrier-ready",
+            "curator.DistributedDoubleBarrier",
+        ),
+    ] {
+        let lock = |file, state| check_group(file, LockKind::Barrier, recipe, "participants", state);
+        let filling = lock(filling, MemberState::Waiting);
+        let ready = filling.path.child("ready").unwrap();
+        assert!(filling.waiters.iter().all(|waiter| waiter.waits_for.as_ref() == Some(&ready)));
+        assert_eq!((filling.held_by, filling.confidence), (0, Confidence::Likely));
+        let full = lock(full, MemberState::Holding);
+        assert_eq!((full.blocked, full.confidence), (0, Confidence::Certain));
+        assert!(full.hands_off.is_some() && full.findings.is_empty());
+    }
 }
 
 #[test]
@@ -411,22 +392,18 @@ fn clickhouse_queues_and_election_allow_no_action() {
     assert!(queues.iter().all(|queue| queue.hands_off.is_some() && queue.findings.is_empty()));
 }
 
-macro_rules! neither {
-    ($($test:ident: $file:literal;)*) => {
-        $(#[test]
-        fn $test() {
-            assert_nothing_found(&fixture($file));
-        })*
-    };
-}
-
-neither! {
-    curator_barrier: "curator-5.7-barrier";
-    kazoo_barrier: "kazoo-2.11-barrier";
-    curator_service_discovery: "curator-5.4-service-discovery";
-    curator_persistent_node: "curator-5.7-persistent-node";
-    curator_shared_count: "curator-5.7-shared-count";
-    kazoo_counter: "kazoo-2.11-counter";
+#[test]
+fn other_recipes_are_not_recognised() {
+    for file in [
+        "curator-5.7-barrier",
+        "kazoo-2.11-barrier",
+        "curator-5.4-service-discovery",
+        "curator-5.7-persistent-node",
+        "curator-5.7-shared-count",
+        "kazoo-2.11-counter",
+    ] {
+        assert_nothing_found(&fixture(file));
+    }
 }
 
 #[test]
