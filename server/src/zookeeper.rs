@@ -6,7 +6,7 @@ mod session;
 mod srvr;
 
 pub use connect::{ConnectOptions, ConnectString, ConnectStringError, Credentials, Scheme, Server, TlsFiles};
-pub use session::{CommitError, ConnectionState, Read, ReadResult, Session, Watch, WatchEvent, Write};
+pub use session::{CommitError, ConnectionState, Read, ReadResult, SessionHandle, Watch, WatchEvent, Write};
 pub use srvr::server_version;
 
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use super::failpoint::reach;
 use super::transaction::{Commit, Failure, Verdict, pipelined};
 use crate::audit::{AuditLog, ZnodeSnapshot};
 use crate::telemetry::error_chain;
-use crate::zookeeper::{Error, Session};
+use crate::zookeeper::{Error, SessionHandle};
 
 #[derive(Debug)]
 pub(super) struct AclChange {
@@ -24,7 +24,7 @@ pub(super) struct AclChange {
 
 /// Saves the old ACLs, then replaces them. Those that have changed since the plan are skipped, unless all have.
 pub(super) async fn replace_acls(
-    session: &Session,
+    session: &SessionHandle,
     changes: &[AclChange],
     audit_id: &str,
     audit: &AuditLog,
@@ -66,7 +66,7 @@ pub(super) async fn replace_acls(
 }
 
 /// Determines which ACLs were replaced after a reply was lost.
-pub(super) async fn resolve_acls(session: &Session, changes: &[AclChange]) -> Result<Verdict, Error> {
+pub(super) async fn resolve_acls(session: &SessionHandle, changes: &[AclChange]) -> Result<Verdict, Error> {
     session.sync().await?;
     let (mut skipped, mut is_certain) = (Vec::new(), true);
     for change in changes {
@@ -115,14 +115,14 @@ impl AclChange {
         Err(acl_changed(&self.znode.path))
     }
 
-    async fn read_old(&self, session: &Session) -> Result<ZnodeSnapshot, Failure> {
+    async fn read_old(&self, session: &SessionHandle) -> Result<ZnodeSnapshot, Failure> {
         let (acl, stat) = session.acl_and_stat(&self.znode.path).await?;
         self.verify(&stat)?;
         // The data stays in ZooKeeper.
         Ok(ZnodeSnapshot { path: self.znode.path.clone(), data: Vec::new(), acl, stat })
     }
 
-    async fn write(&self, session: &Session) -> Result<(), Failure> {
+    async fn write(&self, session: &SessionHandle) -> Result<(), Failure> {
         let path = &self.znode.path;
         // ZooKeeper compares only the version of the ACL, which may be the same if the znode was deleted and created again.
         let stat = session.stat(path).await?.ok_or(Error::NoNode)?;
@@ -138,7 +138,7 @@ impl AclChange {
     }
 
     /// The version of the ACL shows whether it was replaced. `None` if it has changed again.
-    async fn was_executed(&self, session: &Session) -> Result<Option<bool>, Error> {
+    async fn was_executed(&self, session: &SessionHandle) -> Result<Option<bool>, Error> {
         let path = &self.znode.path;
         let stat = session.stat(path).await?.filter(|stat| stat.czxid == self.znode.czxid);
         let Some(stat) = stat else { return Ok(None) };

@@ -11,7 +11,7 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::CreateMode;
 
 use crate::clock;
-use crate::zookeeper::{Error, Session, Write};
+use crate::zookeeper::{Error, SessionHandle, Write};
 
 const COMMITTED: &[u8] = b"committed";
 const VOID: &[u8] = b"void";
@@ -30,7 +30,7 @@ pub(super) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
 }
 
 /// Creates the parent of the markers. Returns `false` if the console is not allowed to.
-pub(super) async fn create_parent(session: &Session) -> Result<bool, Error> {
+pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error> {
     if session.stat(&parent()).await?.is_some() {
         return Ok(true);
     }
@@ -50,7 +50,7 @@ pub(super) fn create_marker(id: &str) -> Write {
 }
 
 /// Deletes some old markers. It starts after the marker `id`, so that later calls check other markers.
-pub(super) async fn prune(session: &Session, id: &str) {
+pub(super) async fn prune(session: &SessionHandle, id: &str) {
     let Ok(mut names) = session.children(&parent()).await else { return };
     names.sort_unstable();
     let next = names.partition_point(|name| name.as_str() <= id);
@@ -75,7 +75,7 @@ fn path(id: &str) -> ZnodePath {
 }
 
 /// Whether a transaction was committed. If not, it never will be.
-pub(super) async fn was_committed(session: &Session, id: &str) -> Result<bool, Error> {
+pub(super) async fn was_committed(session: &SessionHandle, id: &str) -> Result<bool, Error> {
     if !create_parent(session).await? {
         // The parent was deleted after the transaction, and its markers with it. Retry until an administrator has created it again.
         return Err(Error::NoAuth);

@@ -28,7 +28,7 @@ use crate::clock;
 use crate::config::Cluster;
 use crate::mirror::Mirror;
 use crate::telemetry::error_chain;
-use crate::zookeeper::{CommitError, Error, Session};
+use crate::zookeeper::{CommitError, Error, SessionHandle};
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a request waits for an unknown outcome.
@@ -182,7 +182,7 @@ impl Execution {
     }
 
     /// Verifies the znodes of the plan, and commits its transaction.
-    async fn commit(&self, session: &Session, audit: &AuditLog) -> Verdict {
+    async fn commit(&self, session: &SessionHandle, audit: &AuditLog) -> Verdict {
         let Self { plan, permit, entry, restored } = self;
         if !permit.covers(&entry.cluster, &affected_paths(plan)) {
             tracing::error!(audit_id = entry.audit_id, "the permit does not cover the plan");
@@ -236,7 +236,7 @@ impl Execution {
     /// Saves the znodes that the plan deletes or writes to, so that they can be restored. Deleted ephemeral znodes cannot.
     async fn save_changed(
         &self,
-        session: &Session,
+        session: &SessionHandle,
         znodes: &VerifiedZnodes,
         audit: &AuditLog,
     ) -> Result<(), Failure> {
@@ -359,7 +359,7 @@ impl OpenAction {
     }
 
     async fn try_resolve(&self, cluster: &Cluster) -> Result<Verdict, Error> {
-        let session = Session::open(&cluster.action_access, SESSION_TIMEOUT).await?;
+        let session = SessionHandle::open(&cluster.action_access, SESSION_TIMEOUT).await?;
         if let Some(changes) = self.plan.as_ref().and_then(AclChange::all_of) {
             return resolve_acls(&session, &changes).await;
         }
@@ -448,8 +448,8 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
 }
 
 /// Opens a session that has the permissions for actions and is up to date with the leader.
-pub(super) async fn open_session(cluster: &Cluster) -> Result<Session, Error> {
-    let session = Session::open(&cluster.action_access, SESSION_TIMEOUT).await?;
+pub(super) async fn open_session(cluster: &Cluster) -> Result<SessionHandle, Error> {
+    let session = SessionHandle::open(&cluster.action_access, SESSION_TIMEOUT).await?;
     session.sync().await?;
     Ok(session)
 }

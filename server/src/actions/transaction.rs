@@ -12,7 +12,7 @@ use zooscope_protocol::{
 use crate::audit::ZnodeSnapshot;
 use crate::secret::sha256_hex;
 use crate::telemetry::error_chain;
-use crate::zookeeper::{Error, Read, ReadResult, Session, Write};
+use crate::zookeeper::{Error, Read, ReadResult, SessionHandle, Write};
 
 /// ZooKeeper's limit of 1 MiB, less the overhead of a request.
 const MAX_REQUEST_BYTES: usize = 1024 * 1024 - 4 * 1024;
@@ -112,7 +112,7 @@ pub(super) struct VerifiedZnode {
 pub(super) type VerifiedZnodes = BTreeMap<ZnodePath, VerifiedZnode>;
 
 /// Reads the planned znodes. Fails if one has changed.
-pub(super) async fn read_znodes(session: &Session, plan: &Plan) -> Result<VerifiedZnodes, Failure> {
+pub(super) async fn read_znodes(session: &SessionHandle, plan: &Plan) -> Result<VerifiedZnodes, Failure> {
     let mut znodes = BTreeMap::new();
     for batch in plan.identities.chunks(READ_BATCH_SIZE) {
         let reads: Vec<Read> = batch.iter().map(|znode| Read::Data(znode.path.clone())).collect();
@@ -157,7 +157,7 @@ pub(super) struct Transaction {
 impl Transaction {
     /// Checks come first, then the steps in their order, then the deletions of try-locks.
     pub(super) async fn build(
-        session: &Session,
+        session: &SessionHandle,
         plan: &Plan,
         entry: &AuditEntry,
         restored: &[ZnodeSnapshot],
@@ -253,7 +253,7 @@ impl Transaction {
         self.steps.push(step);
     }
 
-    pub(super) async fn verify_again(&self, session: &Session, plan: &Plan) -> Result<(), Failure> {
+    pub(super) async fn verify_again(&self, session: &SessionHandle, plan: &Plan) -> Result<(), Failure> {
         let reads = plan.identities.iter().map(|ExpectedZnode { path, .. }| async move {
             session.stat(path).await?.ok_or_else(|| Failure::from(Error::NoNode).with_path(path))
         });
@@ -320,7 +320,10 @@ fn create(path: &ZnodePath, data: Vec<u8>, acl: Option<Vec<AclEntry>>, mode: Cre
 }
 
 /// Reads the ACLs that new znodes take over from existing ones.
-async fn read_acls(session: &Session, plan: &Plan) -> Result<BTreeMap<ZnodePath, Vec<AclEntry>>, Failure> {
+async fn read_acls(
+    session: &SessionHandle,
+    plan: &Plan,
+) -> Result<BTreeMap<ZnodePath, Vec<AclEntry>>, Failure> {
     let steps = plan.steps.iter().filter_map(|step| match step {
         Step::Move { from, .. } | Step::Rename { from, .. } => Some(from),
         Step::CreateDirectory { acl_of, .. } | Step::Create { acl_of, .. } => Some(acl_of),
@@ -336,7 +339,7 @@ async fn read_acls(session: &Session, plan: &Plan) -> Result<BTreeMap<ZnodePath,
     pipelined(reads.collect()).try_collect().await
 }
 
-pub(super) async fn read_acl(session: &Session, path: &ZnodePath) -> Result<Vec<AclEntry>, Failure> {
+pub(super) async fn read_acl(session: &SessionHandle, path: &ZnodePath) -> Result<Vec<AclEntry>, Failure> {
     session.acl(path).await.map_err(|error| Failure::from(error).with_path(path))
 }
 
@@ -387,7 +390,7 @@ fn dead_letter_origin(
 }
 
 /// Rewrites the data of a parent, so that the transaction can check by its version that it is still the same znode.
-async fn pin(session: &Session, path: &ZnodePath, czxid: Zxid) -> Result<Write, Failure> {
+async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<Write, Failure> {
     // Retry if another client has written in between.
     for _ in 0..5 {
         let (data, stat) = session.data(path).await?;

@@ -22,14 +22,14 @@ const MAX_AGENT_CHARS: usize = 200;
 pub struct Sessions {
     idle: Duration,
     absolute: Duration,
-    sessions: Mutex<HashMap<SessionKey, Session>>,
+    sessions: Mutex<HashMap<SessionKey, UserSession>>,
     /// Locked while the file is written or deleted.
     file: Mutex<PathBuf>,
     unsaved: AtomicBool,
 }
 
 #[derive(Debug)]
-struct Session {
+struct UserSession {
     principal: Principal,
     /// Identifies the session in the API. It is not a credential.
     name: String,
@@ -62,7 +62,7 @@ struct SavedSession {
 }
 
 impl SavedSession {
-    fn new(key: SessionKey, session: &Session, settings: String) -> Self {
+    fn new(key: SessionKey, session: &UserSession, settings: String) -> Self {
         let time = |at: Instant| clock::ago(at.elapsed());
         let Principal { subject, name: user, role, mode, approver, authenticated_at, .. } =
             session.principal.clone();
@@ -85,7 +85,7 @@ impl SavedSession {
     }
 
     /// `None` if the settings of the user have changed, or if the clock was set back.
-    fn restore(self, settings: impl Fn(&Principal) -> String) -> Option<(SessionKey, Session)> {
+    fn restore(self, settings: impl Fn(&Principal) -> String) -> Option<(SessionKey, UserSession)> {
         let instant = |at: Timestamp| {
             let age = u64::try_from(clock::now().0.saturating_sub(at.0)).ok()?;
             Instant::now().checked_sub(Duration::from_millis(age))
@@ -99,7 +99,7 @@ impl SavedSession {
         };
         let (started_at, last_used_at) = (instant(self.started_at)?, instant(self.last_used_at)?);
         (settings(&principal) == self.settings)
-            .then_some((key, Session { principal, name, agent, address, idle, started_at, last_used_at }))
+            .then_some((key, UserSession { principal, name, agent, address, idle, started_at, last_used_at }))
     }
 }
 
@@ -132,7 +132,7 @@ impl Sessions {
     pub(super) fn save(&self, settings: impl Fn(&Principal) -> String) -> Result<(), FileError> {
         let file = self.file.lock();
         self.unsaved.store(false, Ordering::Relaxed);
-        let save = |(key, session): (&SessionKey, &Session)| {
+        let save = |(key, session): (&SessionKey, &UserSession)| {
             SavedSession::new(*key, session, settings(&session.principal))
         };
         let saved: Vec<_> = self.sessions.lock().iter().map(save).collect();
@@ -140,7 +140,7 @@ impl Sessions {
     }
 
     /// Ends matching sessions, and returns how many.
-    fn remove(&self, matches: impl Fn(&SessionKey, &Session) -> bool) -> usize {
+    fn remove(&self, matches: impl Fn(&SessionKey, &UserSession) -> bool) -> usize {
         let ended = self.sessions.lock().extract_if(|key, session| matches(key, session)).count();
         // An ended session must not return after a crash. Deleting the file also works on a full disk.
         if ended > 0 {
@@ -163,14 +163,14 @@ impl Sessions {
         principal.session = Some(key);
         let mut sessions = self.sessions.lock();
         sessions.retain(|_, session| self.is_active(session, now));
-        let is_own = |session: &Session| session.principal.subject == principal.subject;
+        let is_own = |session: &UserSession| session.principal.subject == principal.subject;
         if sessions.values().filter(|session| is_own(session)).count() >= Self::MAX_SESSIONS_PER_PERSON {
             end_oldest(&mut sessions, is_own);
         }
         if sessions.len() >= Self::MAX_SESSIONS {
             end_oldest(&mut sessions, |_| true);
         }
-        let session = Session {
+        let session = UserSession {
             name: random_id(),
             agent: agent.chars().take(MAX_AGENT_CHARS).collect(),
             address: principal.address,
@@ -217,7 +217,7 @@ impl Sessions {
     pub fn list_for(&self, principal: &Principal) -> Vec<SignInSession> {
         let now = Instant::now();
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let info = |(key, session): (&SessionKey, &Session)| {
+        let info = |(key, session): (&SessionKey, &UserSession)| {
             let (age, unused) = (now - session.started_at, now - session.last_used_at);
             let left = session.idle.saturating_sub(unused).min(self.absolute.saturating_sub(age));
             SignInSession {
@@ -231,7 +231,7 @@ impl Sessions {
             }
         };
         let sessions = self.sessions.lock();
-        let is_own = |session: &Session| {
+        let is_own = |session: &UserSession| {
             session.principal.subject == principal.subject && self.is_active(session, now)
         };
         let mut own: Vec<_> = sessions.iter().filter(|(_, session)| is_own(session)).map(info).collect();
@@ -244,13 +244,13 @@ impl Sessions {
         self.remove(|key, session| session.principal.subject == subject && matches(key, &session.name))
     }
 
-    fn is_active(&self, session: &Session, now: Instant) -> bool {
+    fn is_active(&self, session: &UserSession, now: Instant) -> bool {
         now.duration_since(session.last_used_at) < session.idle
             && now.duration_since(session.started_at) < self.absolute
     }
 }
 
-fn end_oldest(sessions: &mut HashMap<SessionKey, Session>, matches: impl Fn(&Session) -> bool) {
+fn end_oldest(sessions: &mut HashMap<SessionKey, UserSession>, matches: impl Fn(&UserSession) -> bool) {
     let matching = sessions.iter().filter(|(_, session)| matches(session));
     if let Some(key) = matching.min_by_key(|(_, session)| session.last_used_at).map(|(key, _)| *key) {
         sessions.remove(&key);

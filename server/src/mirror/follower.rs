@@ -23,7 +23,7 @@ use super::{Mirror, Writer};
 use crate::clock;
 use crate::config::Cluster;
 use crate::telemetry::error_chain;
-use crate::zookeeper::{ConnectionState, Error, Session, Watch, WatchEvent, server_version};
+use crate::zookeeper::{ConnectionState, Error, SessionHandle, Watch, WatchEvent, server_version};
 
 const MIN_RECONNECT_PAUSE: Duration = Duration::from_millis(250);
 const MAX_RECONNECT_PAUSE: Duration = Duration::from_secs(2);
@@ -138,7 +138,7 @@ impl Follower {
         }
         self.writer.set_reader(None);
         let options = self.cluster.mirror_access.clone();
-        let session = Session::open(&options, self.cluster.session_timeout).await?;
+        let session = SessionHandle::open(&options, self.cluster.session_timeout).await?;
         let reader = Arc::new(Reader::new(session.clone(), ReadLimits::new(&self.cluster)));
         let version = server_version(&options.connect).await;
         if session.stat(&ZnodePath::root()).await?.is_none() {
@@ -418,7 +418,10 @@ enum Health {
 }
 
 /// Requests one stat each second, because a server that stops answering is not noticed otherwise.
-fn spawn_health_probe(session: Session, mirror: Mirror) -> (AbortOnDropHandle<()>, watch::Receiver<Health>) {
+fn spawn_health_probe(
+    session: SessionHandle,
+    mirror: Mirror,
+) -> (AbortOnDropHandle<()>, watch::Receiver<Health>) {
     let (sender, receiver) = watch::channel(Health::Healthy);
     let task = tokio::spawn(async move {
         let mut seconds = clock::ticks(PROBE_INTERVAL);
@@ -449,7 +452,7 @@ enum ConnectError {
     ZooKeeper(#[from] Error),
 }
 
-fn connected_status(session: &Session) -> ClusterStatus {
+fn connected_status(session: &SessionHandle) -> ClusterStatus {
     match session.connection_state() {
         ConnectionState::ReadOnly => ClusterStatus::ReadOnly,
         _ => ClusterStatus::Live,

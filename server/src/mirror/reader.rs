@@ -12,7 +12,7 @@ use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot};
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
 
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
-use crate::zookeeper::{Error, Read, ReadResult, Session};
+use crate::zookeeper::{Error, Read, ReadResult, SessionHandle};
 
 /// The maximum number of reads in one batch.
 const MAX_READS: usize = 1_000;
@@ -26,7 +26,7 @@ const STAT_BYTES: usize = 88;
 /// Reads over one session.
 #[derive(Debug)]
 pub struct Reader {
-    pub(super) session: Session,
+    pub(super) session: SessionHandle,
     pub(super) dirty: DirtyPaths,
     in_flight: Semaphore,
     throttle: Mutex<Throttle>,
@@ -34,7 +34,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(session: Session, limits: ReadLimits) -> Self {
+    pub(super) fn new(session: SessionHandle, limits: ReadLimits) -> Self {
         Self {
             session,
             dirty: DirtyPaths::default(),

@@ -14,7 +14,7 @@ use zooscope_protocol::{
 use super::{Journal, Reader, ValueHistory};
 use crate::clock;
 use crate::config::{Cluster, Limits};
-use crate::zookeeper::{Error, Session};
+use crate::zookeeper::{Error, SessionHandle};
 
 /// Reads the mirror of one cluster.
 #[derive(Debug, Clone)]
@@ -118,7 +118,7 @@ impl Mirror {
     }
 
     /// The follower's session while it is connected.
-    pub(crate) fn session(&self) -> Option<Session> {
+    pub(crate) fn session(&self) -> Option<SessionHandle> {
         self.reader().map(|reader| reader.session.clone())
     }
 

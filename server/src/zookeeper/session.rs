@@ -34,7 +34,7 @@ static CONSOLE_ACL: [zk::Acl; 2] = [
 
 /// The session is closed when the last clone is dropped.
 #[derive(Debug, Clone)]
-pub struct Session {
+pub struct SessionHandle {
     client: zk::Client,
     authenticated: bool,
     // After the client, because it forwards the request that closes the session.
@@ -117,7 +117,7 @@ pub enum CommitError {
     Failed(#[source] Error),
 }
 
-impl Session {
+impl SessionHandle {
     /// Errors: [`Error::NoAnswer`] if no server with a valid certificate answers within about `session_timeout`.
     pub async fn open(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
         let relay = Relay::start(options).await.map_err(|error| Error::Connect(error.to_string()))?;

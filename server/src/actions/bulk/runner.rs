@@ -20,7 +20,7 @@ use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
 use crate::app::ClusterContext;
 use crate::audit::job_detail;
 use crate::auth::{Permit, permission};
-use crate::zookeeper::{Error, Session};
+use crate::zookeeper::{Error, SessionHandle};
 
 /// A single unknown outcome stops the job too.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
@@ -295,7 +295,7 @@ fn result(path: &ZnodePath, outcome: BulkOutcome, detail: Option<String>, id: Op
 }
 
 /// The planned znodes that have changed, with the refusals that this causes.
-async fn changed_znodes(session: &Session, plans: &[Plan]) -> Vec<(ZnodePath, Refusal)> {
+async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePath, Refusal)> {
     let znodes = plans.iter().flat_map(|plan| plan.identities.iter().map(move |znode| (plan, znode)));
     let checks = znodes.map(|(plan, znode)| async move {
         // Errors are ignored, because the execution checks the znode again.

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::zookeeper::{ConnectString, ConnectionState, Session, WatchEvent};
+use crate::zookeeper::{ConnectString, ConnectionState, SessionHandle, WatchEvent};
 
 /// The server's behaviour after the watch is set.
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +22,7 @@ enum Misbehavior {
 }
 
 /// Starts a server and connects to it. The counter holds the bytes or events that the relay accepted.
-async fn open_session(misbehavior: Misbehavior) -> (Session, Arc<AtomicU64>) {
+async fn open_session(misbehavior: Misbehavior) -> (SessionHandle, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let connect = ConnectString::parse(&listener.local_addr().unwrap().to_string()).unwrap();
     let accepted = Arc::new(AtomicU64::new(0));
@@ -33,7 +33,7 @@ async fn open_session(misbehavior: Misbehavior) -> (Session, Arc<AtomicU64>) {
         }
     });
     let options = ConnectOptions { connect, tls: None, credentials: None, max_reply_bytes: 4 * 1024 * 1024 };
-    (Session::open(&options, Duration::from_secs(15)).await.unwrap(), accepted)
+    (SessionHandle::open(&options, Duration::from_secs(15)).await.unwrap(), accepted)
 }
 
 async fn read_frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
@@ -104,7 +104,7 @@ fn resident_kib() -> u64 {
     line.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
-async fn wait_until_disconnected(session: &Session) {
+async fn wait_until_disconnected(session: &SessionHandle) {
     let start = Instant::now();
     while session.connection_state() == ConnectionState::Connected {
         assert!(start.elapsed() < Duration::from_secs(20), "still connected");
