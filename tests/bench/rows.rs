@@ -32,6 +32,8 @@ pub(crate) const ROWS: [&str; 14] = [
 /// With this argument the program reads a tree and exits: the reference for a scan.
 pub(crate) const WALK_COMMAND: &str = "walk-a-tree";
 
+const NO_MEMORY_REPORT: &str = "the operating system does not report memory";
+
 /// Measures the selected rows, or all, and prints each when it is ready.
 pub(crate) async fn measure(wanted: &[String]) -> Result<Vec<Row>, Box<dyn Error>> {
     let is_wanted = |name: &str| wanted.is_empty() || wanted.iter().any(|row| row == name);

@@ -3,7 +3,6 @@
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{Console, ObjectState, zookeeper};
-use serde_json::json;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
@@ -40,11 +39,7 @@ async fn approved_release_is_executed_by_requester() {
     let Some(fixture) = start_with_users(RULES).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let observer = fixture.client().await;
-    let mut sessions = Vec::new();
-    for name in ["one", "two"] {
-        sessions.push(kazoo.create_client(name, "Lock", "/two/lock", json!({})).await);
-    }
-    kazoo.queue_up(&observer, "/two/lock", &["one", "two"]).await;
+    let sessions = kazoo.queue_for_lock(&observer, "/two/lock", &["one", "two"]).await;
     let Some((ann, eve)) = open_two_browsers(&fixture.console, "eve").await else { return };
     eve.wait_for_text("main", "No pending approvals").await;
 
@@ -82,8 +77,7 @@ async fn approved_release_is_executed_by_requester() {
 async fn rejection_shows_person_and_reason() {
     let Some(fixture) = start_with_users(RULES).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
-    kazoo.create_client("one", "Lock", "/two/lock", json!({})).await;
-    kazoo.hold("one").await;
+    kazoo.hold_lock("one", "/two/lock").await;
     let Some((ann, bob)) = open_two_browsers(&fixture.console, "bob").await else { return };
     let id = request_approval(&ann, "I am in a hurry").await;
     bob.wait_for_attribute(CARD, "data-id", &id).await;
@@ -128,10 +122,7 @@ async fn changed_lock_cannot_be_approved() {
     let Some(fixture) = start_with_users(RULES).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let observer = fixture.client().await;
-    for name in ["one", "two"] {
-        kazoo.create_client(name, "Lock", "/two/lock", json!({})).await;
-    }
-    kazoo.queue_up(&observer, "/two/lock", &["one", "two"]).await;
+    kazoo.queue_for_lock(&observer, "/two/lock", &["one", "two"]).await;
     let Some((ann, eve)) = open_two_browsers(&fixture.console, "eve").await else { return };
     let id = request_approval(&ann, "stuck since the deployment").await;
     eve.wait_for_attribute(CARD, "data-id", &id).await;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use harness::Console;
 use harness::browser::Browser;
 use harness::proxy::Proxy;
-use serde_json::json;
 
 use crate::FIXTURE;
 use crate::helpers::{
@@ -24,12 +23,7 @@ async fn lost_connection_is_shown_and_recovers() {
     let proxy = Proxy::start(&connect).await;
     let mut console = Console::start(&proxy.connect()).await;
     console.wait_until_live(Duration::from_secs(20)).await;
-    let session = kazoo.connect_client("ann").await;
-    kazoo.connect_client("bob").await;
-    for name in ["ann", "bob"] {
-        kazoo.create(name, name, "Lock", LOCK, json!({})).await;
-    }
-    kazoo.queue_up(&observer, LOCK, &["ann", "bob"]).await;
+    let session = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await.remove(0);
     open_screen(&browser, &console, "locks?q=/connection/").await;
     let button = format!("{} [data-testid=release-button]", row_selector("lock", LOCK));
     browser.wait_until_enabled(&button, true).await;

@@ -113,8 +113,7 @@ async fn malicious_page_cannot_use_operator_session() {
     let options = BrowserOptions { local_hostnames: &names, record_network: true };
     let Some(browser) = Browser::start_with(options).await else { return };
     let observer = fixture.client().await;
-    kazoo.create_client("w", "Lock", "/app/locks/billing", json!({})).await;
-    kazoo.hold("w").await;
+    kazoo.hold_lock("w", "/app/locks/billing").await;
     let holder = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await.remove(0);
     let hostile = MaliciousSite::start(&ATTACK_PAGE.replace("CONFIRM", "billing")).await;
 

@@ -27,7 +27,7 @@ async fn link_opens_console_with_warning_and_next_steps() {
     press(&browser, "enable-actions").await;
     let lines = browser.wait_for_text("[data-testid=config-lines]", "HASH").await;
     check_appearance(&browser, "enable-actions").await;
-    let authority = CertificateAuthority::new();
+    let authority = CertificateAuthority::generate();
     let files = authority.issue_certificate("127.0.0.1");
     let lines = lines
         .replace("HASH", Phc::hash(PASSWORD).unwrap().as_str())

@@ -22,10 +22,7 @@ async fn start() -> Option<(Fixture, Peer, Browser)> {
     let fixture = Fixture::start_with(options(), thresholds).await?;
     let kazoo = fixture.kazoo().await?;
     let browser = Browser::start().await?;
-    for name in ["ann", "bob"] {
-        kazoo.create_client(name, "Lock", LOCK, json!({})).await;
-    }
-    kazoo.queue_up(&fixture.client().await, LOCK, &["ann", "bob"]).await;
+    kazoo.queue_for_lock(&fixture.client().await, LOCK, &["ann", "bob"]).await;
     Some((fixture, kazoo, browser))
 }
 

@@ -3,7 +3,6 @@
 use fantoccini::key::Key;
 use harness::browser::{Browser, SCREEN_WIDTHS};
 use harness::{ObjectState, zookeeper};
-use serde_json::json;
 use zookeeper_client::Client;
 
 use crate::FIXTURE;
@@ -22,12 +21,7 @@ async fn lock_is_released_by_keyboard() {
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
-    let session = kazoo.connect_client("ann").await;
-    kazoo.connect_client("bob").await;
-    for name in ["ann", "bob"] {
-        kazoo.create(name, name, "Lock", LOCK, json!({})).await;
-    }
-    kazoo.queue_up(&observer, LOCK, &["ann", "bob"]).await;
+    let session = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await.remove(0);
     open_screen(&browser, &fixture.console, "overview").await;
     open_screens_by_key(&browser).await;
     open_help(&browser).await;

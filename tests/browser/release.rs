@@ -24,11 +24,7 @@ async fn released_lock_passes_to_next_waiter() {
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
-    let mut sessions = Vec::new();
-    for name in ["ann", "bob", "cid"] {
-        sessions.push(kazoo.create_client(name, "Lock", LOCK, json!({})).await);
-    }
-    kazoo.queue_up(&observer, LOCK, &["ann", "bob", "cid"]).await;
+    let sessions = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob", "cid"]).await;
 
     open_screen(&browser, &fixture.console, "locks?q=/release/").await;
     let lock = row_selector("lock", LOCK);

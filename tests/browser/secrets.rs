@@ -2,10 +2,10 @@
 
 use fantoccini::key::Key;
 use harness::browser::{Browser, BrowserOptions};
-use harness::idp::{CLIENT_ID, CLIENT_SECRET, Idp, TokenSignature};
+use harness::idp::{Idp, TokenSignature};
 use harness::user::PASSWORD;
 use harness::{Console, zookeeper};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::helpers::{
     OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_PAGE, sign_in, start_with_users, wait_until_live,
@@ -71,8 +71,7 @@ async fn browser_keeps_no_secrets() {
     let options = BrowserOptions { record_network: true, ..BrowserOptions::default() };
     let Some(browser) = Browser::start_with(options).await else { return };
     let observer = fixture.client().await;
-    kazoo.create_client("w", "Lock", "/pay/lock", json!({})).await;
-    kazoo.hold("w").await;
+    kazoo.hold_lock("w", "/pay/lock").await;
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
     let (mut events, mut log) = (Vec::new(), String::new());
     let wrong = "wr0ng-pa55word-canary";
@@ -151,13 +150,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     let Some(browser) = Browser::start_with(options).await else { return };
     let idp = Idp::start().await;
     let folder = tempfile::tempdir().unwrap();
-    let secret = harness::write_private_file(folder.path(), "secret", CLIENT_SECRET);
-    let toml = format!(
-        "[auth]\nmode = 'oidc'\n[auth.oidc]\nissuer = '{}'\nclient_id = '{CLIENT_ID}'\nclient_secret_file = '{}'\n\
-         redirect_url = 'http://127.0.0.1:9180/oidc/callback'\nroles = {{ admin = ['zk'] }}\n",
-        idp.issuer,
-        secret.display()
-    );
+    let toml = idp.console_config(folder.path()) + "roles = { admin = ['zk'] }\n";
     let console = Console::start_with_config("127.0.0.1:1", &toml).await;
     let base = console.url("");
 

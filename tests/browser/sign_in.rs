@@ -86,8 +86,7 @@ async fn viewer_buttons_explain_missing_permission() {
     let Some(fixture) = start_with_users("").await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    kazoo.create_client("w", "Lock", "/app/locks/billing", json!({})).await;
-    kazoo.hold("w").await;
+    kazoo.hold_lock("w", "/app/locks/billing").await;
     open_as(&browser, &fixture.console, "vic", "locks").await;
     let lock = row_selector("lock", "/app/locks/billing");
     browser.wait_for_text(&lock, "billing").await;
@@ -116,8 +115,7 @@ async fn freeze_disables_actions_for_all_users() {
     let Some(fixture) = start_with_users("").await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let (Some(ann), Some(bob)) = (Browser::start().await, Browser::start().await) else { return };
-    kazoo.create_client("w", "Lock", "/app/locks/billing", json!({})).await;
-    kazoo.hold("w").await;
+    kazoo.hold_lock("w", "/app/locks/billing").await;
     for (browser, name) in [(&ann, "ann"), (&bob, "bob")] {
         open_as(browser, &fixture.console, name, "lock?path=/app/locks/billing").await;
         browser.wait_until_enabled(RELEASE_BUTTON, true).await;
@@ -156,8 +154,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
-    kazoo.create_client("w", "Lock", "/pay/lock", json!({})).await;
-    kazoo.hold("w").await;
+    kazoo.hold_lock("w", "/pay/lock").await;
     open_as(&browser, &fixture.console, "ann", "lock?path=/pay/lock").await;
     let signed_in = std::time::Instant::now();
     browser.click_selector(RELEASE_BUTTON).await;

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{TIMEOUT, eventually};
-use serde_json::json;
 use zooscope_protocol::view::WaitGraph;
 
 use crate::FIXTURE;
@@ -20,11 +19,7 @@ async fn waits_match_api_and_open_sessions() {
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
-    let mut sessions = Vec::new();
-    for name in ["ann", "bob", "cid"] {
-        sessions.push(kazoo.create_client(name, "Lock", LOCK, json!({})).await);
-    }
-    kazoo.queue_up(&observer, LOCK, &["ann", "bob", "cid"]).await;
+    let sessions = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob", "cid"]).await;
     let expected: BTreeSet<(String, String)> = eventually("two wait", TIMEOUT, async || {
         let graph: WaitGraph = fixture.console.get_json("/clusters/test/waits").await;
         let edges: BTreeSet<_> = graph

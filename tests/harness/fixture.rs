@@ -5,6 +5,7 @@ use zookeeper_client::Client;
 use zooscope_protocol::Role;
 
 use crate::console::CLUSTER;
+use crate::proxy::Proxy;
 use crate::user::users_config;
 use crate::zookeeper::{self, Options, PrivateZooKeeper, options};
 use crate::{Console, Peer, TIMEOUT};
@@ -32,6 +33,15 @@ impl Fixture {
         let console = Console::start_with_config(&zookeeper.connect(), config).await;
         console.wait_until_live(TIMEOUT).await;
         Some(Self { console, zookeeper })
+    }
+
+    /// The console connects through the proxy, other clients don't.
+    pub async fn start_behind_proxy(config: &str) -> Option<(Self, Proxy)> {
+        let zookeeper = zookeeper::start(options()).await?;
+        let proxy = Proxy::start(&zookeeper.connect()).await;
+        let console = Console::start_with_config(&proxy.connect(), config).await;
+        console.wait_until_live(TIMEOUT).await;
+        Some((Self { console, zookeeper }, proxy))
     }
 
     /// With the users `vic` (viewer), `ann` (operator), `bob` (admin) and `eve` (operator, approver). The configuration

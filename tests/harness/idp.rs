@@ -1,7 +1,7 @@
 //! An OpenID provider that issues valid and invalid tokens.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use axum::extract::{Form, State};
 use axum::http::StatusCode;
@@ -29,9 +29,8 @@ pub struct Idp {
     inner: Arc<Inner>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Inner {
-    keys: Keys,
     grants: Mutex<HashMap<String, Grant>>,
     key_requests: Mutex<u32>,
 }
@@ -42,11 +41,9 @@ struct Keys {
     foreign: RsaKeyPair,
 }
 
-impl std::fmt::Debug for Keys {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("Keys")
-    }
-}
+/// Shared, because generating RSA keys takes seconds.
+static KEYS: LazyLock<Keys> =
+    LazyLock::new(|| Keys { rsa: rsa_key(), ed25519: ed25519_key(), foreign: rsa_key() });
 
 #[derive(Debug, Clone)]
 struct Grant {
@@ -80,12 +77,8 @@ pub enum TokenSignature {
 
 impl AuthorizationRequest {
     pub fn read(location: &str) -> Self {
-        let query = location.split_once('?').expect("parameters").1;
-        let pair = |pair: &str| {
-            let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decode(key), decode(value))
-        };
-        Self { parameters: query.split('&').map(pair).collect() }
+        let url = reqwest::Url::parse(location).expect("a URL");
+        Self { parameters: url.query_pairs().into_owned().collect() }
     }
 
     pub fn get(&self, name: &str) -> &str {
@@ -93,30 +86,13 @@ impl AuthorizationRequest {
     }
 }
 
-fn decode(text: &str) -> String {
-    let mut bytes = Vec::new();
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        match byte {
-            b'+' => bytes.push(b' '),
-            b'%' => {
-                let digits: Vec<u8> = rest.by_ref().take(2).collect();
-                let digits = std::str::from_utf8(&digits).expect("two digits");
-                bytes.push(u8::from_str_radix(digits, 16).expect("two digits"));
-            }
-            other => bytes.push(other),
-        }
-    }
-    String::from_utf8(bytes).expect("text")
-}
-
 impl Idp {
     pub async fn start() -> Self {
+        // Otherwise the console's first request could time out.
+        LazyLock::force(&KEYS);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let issuer = format!("http://{}", listener.local_addr().expect("its address"));
-        let keys = Keys { rsa: rsa_key(), ed25519: ed25519_key(), foreign: rsa_key() };
-        let inner = Inner { keys, grants: Mutex::default(), key_requests: Mutex::default() };
-        let idp = Self { issuer, inner: Arc::new(inner) };
+        let idp = Self { issuer, inner: Arc::default() };
         let router = Router::new()
             .route("/.well-known/openid-configuration", get(discovery_document))
             .route("/keys", get(signing_keys))
@@ -124,6 +100,15 @@ impl Idp {
             .with_state(idp.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         idp
+    }
+
+    /// The console's `[auth]` table, without roles. Writes the client secret into `folder`.
+    pub fn console_config(&self, folder: &std::path::Path) -> String {
+        let (issuer, secret) = (&self.issuer, crate::write_private_file(folder, "secret", CLIENT_SECRET));
+        format!(
+            "[auth]\nmode = 'oidc'\n[auth.oidc]\nissuer = '{issuer}'\nclient_id = '{CLIENT_ID}'\n\
+             client_secret_file = {secret:?}\nredirect_url = 'http://127.0.0.1:9180/oidc/callback'\n"
+        )
     }
 
     /// The claims of a valid id token.
@@ -149,10 +134,6 @@ impl Idp {
         code
     }
 
-    pub fn sign_logout_token(&self, claims: &Value, signed: TokenSignature) -> String {
-        self.sign(claims, signed)
-    }
-
     /// The claims of a valid logout token.
     pub fn logout_claims(&self, subject: &str, id: &str) -> Value {
         let now = zooscope::clock::now().0 / 1_000;
@@ -166,8 +147,7 @@ impl Idp {
         *self.inner.key_requests.lock()
     }
 
-    fn sign(&self, claims: &Value, signed: TokenSignature) -> String {
-        let keys = &self.inner.keys;
+    pub fn sign(&self, claims: &Value, signed: TokenSignature) -> String {
         let (alg, kid) = match signed {
             TokenSignature::Rsa | TokenSignature::Foreign | TokenSignature::Tampered => ("RS256", "rsa"),
             TokenSignature::Ed25519 => ("EdDSA", "ed25519"),
@@ -188,10 +168,10 @@ impl Idp {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes()).as_ref().to_vec()
         };
         let signature = match signed {
-            TokenSignature::Rsa | TokenSignature::Tampered => rsa(&keys.rsa),
-            TokenSignature::Foreign | TokenSignature::Unknown => rsa(&keys.foreign),
-            TokenSignature::Ed25519 => keys.ed25519.sign(text.as_bytes()).as_ref().to_vec(),
-            TokenSignature::Confused => shared(keys.rsa.public_key().as_ref()),
+            TokenSignature::Rsa | TokenSignature::Tampered => rsa(&KEYS.rsa),
+            TokenSignature::Foreign | TokenSignature::Unknown => rsa(&KEYS.foreign),
+            TokenSignature::Ed25519 => KEYS.ed25519.sign(text.as_bytes()).as_ref().to_vec(),
+            TokenSignature::Confused => shared(KEYS.rsa.public_key().as_ref()),
             TokenSignature::Shared => shared(CLIENT_SECRET.as_bytes()),
             TokenSignature::Nothing => Vec::new(),
         };
@@ -229,11 +209,10 @@ async fn discovery_document(State(idp): State<Idp>) -> Json<Value> {
 
 async fn signing_keys(State(idp): State<Idp>) -> Json<Value> {
     *idp.inner.key_requests.lock() += 1;
-    let keys = &idp.inner.keys;
-    let public: PublicKeyComponents<Vec<u8>> = keys.rsa.public().into();
+    let public: PublicKeyComponents<Vec<u8>> = KEYS.rsa.public().into();
     let n = URL_SAFE_NO_PAD.encode(public.n);
     let e = URL_SAFE_NO_PAD.encode(public.e);
-    let x = URL_SAFE_NO_PAD.encode(keys.ed25519.public_key());
+    let x = URL_SAFE_NO_PAD.encode(KEYS.ed25519.public_key());
     Json(json!({"keys": [
         {"kty": "RSA", "use": "sig", "alg": "RS256", "kid": "rsa", "n": n, "e": e},
         {"kty": "OKP", "use": "sig", "alg": "EdDSA", "kid": "ed25519", "crv": "Ed25519", "x": x},

@@ -11,21 +11,15 @@ use parking_lot::Mutex;
 #[derive(Debug, Clone)]
 pub struct MaliciousSite {
     port: u16,
-    inner: Arc<Inner>,
-}
-
-#[derive(Debug)]
-struct Inner {
     page: String,
-    requests: Mutex<Vec<String>>,
+    requests: Arc<Mutex<Vec<String>>>,
 }
 
 impl MaliciousSite {
     pub async fn start(page: &str) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("its address").port();
-        let inner = Inner { page: page.to_owned(), requests: Mutex::default() };
-        let hostile = Self { port, inner: Arc::new(inner) };
+        let hostile = Self { port, page: page.to_owned(), requests: Arc::default() };
         let router = Router::new().fallback(serve_page).with_state(hostile.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         hostile
@@ -37,12 +31,12 @@ impl MaliciousSite {
 
     /// One line for each request, with its headers.
     pub fn received_requests(&self) -> Vec<String> {
-        self.inner.requests.lock().clone()
+        self.requests.lock().clone()
     }
 }
 
 async fn serve_page(State(hostile): State<MaliciousSite>, request: Request) -> Html<String> {
     let line = format!("{} {} {:?}", request.method(), request.uri(), request.headers());
-    hostile.inner.requests.lock().push(line);
-    Html(hostile.inner.page.clone())
+    hostile.requests.lock().push(line);
+    Html(hostile.page)
 }

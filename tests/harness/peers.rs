@@ -23,12 +23,14 @@ pub(crate) mod curator;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{ChildStdin, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
+use zookeeper_client::Client;
 use zooscope_demo::child::Child;
 
 use crate::requirements::{MissingRequirement, find_program, or_skip, package_file};
@@ -72,70 +74,53 @@ impl Peer {
             "`make test` installs it; or `pip install --target DIR kazoo` and ZOOSCOPE_PEERS_PYTHONPATH=DIR";
         let mut command = or_skip(python_command("peers/kazoo_peer.py"))?;
         command.arg(connect);
-        let peer = Self::start("kazoo", command).await;
-        or_skip(peer.map_err(|error| MissingRequirement::new(format!("kazoo ({error})"), HINT)))
+        or_skip(Self::start("kazoo", command, HINT).await)
     }
 
     /// Uses the Java of `JAVA_HOME` or `PATH`, and the libraries of Debian or `ZOOSCOPE_PEERS_CLASSPATH`.
     pub async fn curator(connect: &str) -> Option<Self> {
-        let program = or_skip(curator::program())?;
-        let mut command = Command::new(program.java);
-        command.args(["-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
-        command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"]).arg(program.class_path);
-        command.arg("CuratorPeer").arg(connect);
-        let peer = Self::start("curator", command).await;
-        or_skip(
-            peer.map_err(|error| {
-                MissingRequirement::new(format!("Curator ({error})"), curator::INSTALL_HINT)
-            }),
-        )
+        let mut command = or_skip(curator::peer_command())?;
+        command.arg(connect);
+        or_skip(Self::start("curator", command, curator::INSTALL_HINT).await)
     }
 
-    async fn start(library: &'static str, mut command: Command) -> Result<Self, String> {
-        let log = tempfile::tempfile().map_err(|error| error.to_string())?;
-        let mut errors = log.try_clone().map_err(|error| error.to_string())?;
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
-        let mut child = Child::spawn(&mut command).map_err(|error| error.to_string())?;
-        let process = child.process();
-        let (Some(pipe), Some(output)) = (process.stdin.take(), process.stdout.take()) else {
-            return Err("no pipes".to_owned());
-        };
+    async fn start(library: &'static str, mut command: Command, hint: &str) -> Result<Self, String> {
+        let log = tempfile::NamedTempFile::new().expect("a log file");
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log.reopen().expect("a log file"));
+        let mut child = Child::spawn(&mut command).map_err(|error| format!("{library}: {error}; {hint}"))?;
+        let pipe = child.process().stdin.take().expect("a pipe");
+        let output = child.process().stdout.take().expect("a pipe");
         let pending = Pending::default();
         let waiting = pending.clone();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 let Ok(answer) = serde_json::from_str::<Value>(&line) else { continue };
                 let Some(id) = answer.get("id").and_then(Value::as_u64) else { continue };
-                let asked = waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+                let asked = waiting.lock().remove(&id);
                 if let Some(asked) = asked {
                     let _ = asked.send(answer);
                 }
             }
             // The process has ended: dropping the senders wakes all waiting tasks.
-            waiting.lock().unwrap_or_else(PoisonError::into_inner).clear();
+            waiting.lock().clear();
         });
         let peer = Self { child, input: Mutex::new(Input { pipe, next: 0 }), pending, library };
-        match peer.try_command(json!({"do": "hello"})).await {
-            Ok(_) => Ok(peer),
-            Err(error) => {
-                drop(peer);
-                let mut message = String::new();
-                let _ = std::io::Seek::rewind(&mut errors);
-                let _ = std::io::Read::read_to_string(&mut errors, &mut message);
-                Err(format!("{error}; last output: {}", message.trim().lines().last().unwrap_or("nothing")))
-            }
+        if let Err(error) = peer.try_command(json!({"do": "hello"})).await {
+            let log = std::fs::read_to_string(log).unwrap_or_default();
+            return Err(format!("{library}: {error} ({}); {hint}", log.trim().lines().last().unwrap_or("")));
         }
+        Ok(peer)
     }
 
     /// The error is the library's exception.
     pub async fn try_command(&self, mut command: Value) -> Result<Value, String> {
         let (sender, receiver) = oneshot::channel();
         {
-            let mut input = self.input.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut input = self.input.lock();
             input.next += 1;
             let id = input.next;
             command["id"] = json!(id);
-            self.pending.lock().unwrap_or_else(PoisonError::into_inner).insert(id, sender);
+            self.pending.lock().insert(id, sender);
             writeln!(input.pipe, "{command}").map_err(|error| error.to_string())?;
         }
         let answer = tokio::time::timeout(REPLY_TIMEOUT, receiver).await;
@@ -183,7 +168,7 @@ impl Peer {
     }
 
     /// Acquires one after the other, so that the order is known. The first object holds.
-    pub async fn queue_up(&self, observer: &zookeeper_client::Client, directory: &str, objects: &[&str]) {
+    pub async fn queue_up(&self, observer: &Client, directory: &str, objects: &[&str]) {
         for (ahead, object) in objects.iter().enumerate() {
             self.start_acquiring(object).await;
             crate::zookeeper::wait_for_children(observer, directory, ahead + 1).await;
@@ -191,6 +176,22 @@ impl Peer {
         if let Some(first) = objects.first() {
             self.wait_for_state(first, ObjectState::Holding).await;
         }
+    }
+
+    /// Starts a client that holds a `Lock` of kazoo.
+    pub async fn hold_lock(&self, name: &str, path: &str) {
+        self.create_client(name, "Lock", path, json!({})).await;
+        self.hold(name).await;
+    }
+
+    /// Starts clients that queue for a `Lock` of kazoo in this order. Returns their sessions.
+    pub async fn queue_for_lock(&self, observer: &Client, path: &str, names: &[&str]) -> Vec<String> {
+        let mut sessions = Vec::new();
+        for name in names {
+            sessions.push(self.create_client(name, "Lock", path, json!({})).await);
+        }
+        self.queue_up(observer, path, names).await;
+        sessions
     }
 
     pub async fn wait_for_state(&self, object: &str, state: ObjectState) -> Object {
@@ -230,9 +231,7 @@ impl Peer {
 
     pub async fn report(&self) -> Report {
         let answer = self.command(json!({"do": "report"})).await;
-        serde_json::from_value(answer["objects"].clone())
-            .map(Report)
-            .unwrap_or_else(|error| panic!("{error} in {answer}"))
+        serde_json::from_value(answer["objects"].clone()).expect("a valid report")
     }
 
     /// Suspends the process. The sessions of its clients will expire.

@@ -9,17 +9,17 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Stops on drop.
 #[derive(Debug)]
 pub struct Proxy {
     address: SocketAddr,
     state: Arc<State>,
-    stop: CancellationToken,
+    _stop: DropGuard,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     target: String,
     /// Increased by each cut. Connections of older generations end.
@@ -27,8 +27,8 @@ struct State {
     refusing: AtomicBool,
     stalled: watch::Sender<bool>,
     latency_ms: AtomicU64,
-    /// How many replies to lose. The connection of a lost reply is closed.
-    lose_replies: AtomicUsize,
+    /// The connection of a lost reply is closed.
+    lose_next_reply: AtomicBool,
     connections: AtomicUsize,
     /// Sent once to each open connection, between two replies.
     injected: watch::Sender<Vec<u8>>,
@@ -39,16 +39,7 @@ impl Proxy {
     pub async fn start(target: &str) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
-        let state = Arc::new(State {
-            target: target.to_owned(),
-            generation: watch::Sender::new(0),
-            refusing: AtomicBool::new(false),
-            stalled: watch::Sender::new(false),
-            latency_ms: AtomicU64::new(0),
-            lose_replies: AtomicUsize::new(0),
-            connections: AtomicUsize::new(0),
-            injected: watch::Sender::default(),
-        });
+        let state = Arc::new(State { target: target.to_owned(), ..State::default() });
         let stop = CancellationToken::new();
         let accepting = state.clone();
         let stopping = stop.clone();
@@ -61,7 +52,7 @@ impl Proxy {
                 );
             }
         });
-        Self { address, state, stop }
+        Self { address, state, _stop: stop.drop_guard() }
     }
 
     pub fn connect(&self) -> String {
@@ -71,7 +62,7 @@ impl Proxy {
     /// Closes all connections and refuses new ones.
     pub fn cut(&self) {
         self.state.refusing.store(true, Ordering::SeqCst);
-        self.state.generation.send_modify(|generation| *generation += 1);
+        self.reset();
     }
 
     /// Closes all connections and accepts new ones.
@@ -88,7 +79,7 @@ impl Proxy {
     pub fn heal(&self) {
         self.state.refusing.store(false, Ordering::SeqCst);
         self.state.latency_ms.store(0, Ordering::SeqCst);
-        self.state.lose_replies.store(0, Ordering::SeqCst);
+        self.state.lose_next_reply.store(false, Ordering::SeqCst);
         self.state.stalled.send_replace(false);
     }
 
@@ -100,7 +91,7 @@ impl Proxy {
 
     /// The request is executed, but its reply is lost with the connection.
     pub fn lose_next_reply(&self) {
-        self.state.lose_replies.store(1, Ordering::SeqCst);
+        self.state.lose_next_reply.store(true, Ordering::SeqCst);
     }
 
     /// Sends bytes to all clients between two replies.
@@ -110,12 +101,6 @@ impl Proxy {
 
     pub fn connections(&self) -> usize {
         self.state.connections.load(Ordering::SeqCst)
-    }
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        self.stop.cancel();
     }
 }
 
@@ -150,10 +135,7 @@ impl State {
                     continue;
                 }
             };
-            let length = match read {
-                Ok(0) | Err(_) => return,
-                Ok(length) => length,
-            };
+            let Ok(length @ 1..) = read else { return };
             let latency = self.latency_ms.load(Ordering::SeqCst);
             if latency > 0 {
                 tokio::time::sleep(Duration::from_millis(latency)).await;
@@ -161,8 +143,7 @@ impl State {
             if stalled.wait_for(|stalled| !stalled).await.is_err() {
                 return;
             }
-            let lost = |left: usize| left.checked_sub(1);
-            if replies && self.lose_replies.fetch_update(Ordering::SeqCst, Ordering::SeqCst, lost).is_ok() {
+            if replies && self.lose_next_reply.swap(false, Ordering::SeqCst) {
                 return;
             }
             if to.write_all(&piece[..length]).await.is_err() {

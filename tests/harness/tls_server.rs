@@ -1,7 +1,7 @@
 //! A TLS proxy in front of a plaintext server.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 #[derive(Debug)]
 pub struct CertificateAuthority {
@@ -43,11 +43,11 @@ pub struct CertificateFiles {
 pub struct TlsServer {
     address: SocketAddr,
     received: Arc<Mutex<Vec<u8>>>,
-    stop: CancellationToken,
+    _stop: DropGuard,
 }
 
 impl CertificateAuthority {
-    pub fn new() -> Self {
+    pub fn generate() -> Self {
         let mut params = CertificateParams::new(Vec::new()).expect("parameters");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let issuer =
@@ -60,10 +60,6 @@ impl CertificateAuthority {
     /// The certificate of the authority.
     pub fn file(&self) -> PathBuf {
         self.folder.path().join("ca.pem")
-    }
-
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
     }
 
     /// For a user or a host.
@@ -98,12 +94,6 @@ impl CertificateAuthority {
                 PrivateKeyDer::try_from(key.serialize_der()).expect("a key"),
             )
             .expect("the key matches the certificate")
-    }
-}
-
-impl Default for CertificateAuthority {
-    fn default() -> Self {
-        Self::new()
     }
 }
 
@@ -146,7 +136,7 @@ impl TlsServer {
                 tokio::spawn(async move { cancel.run_until_cancelled(forward).await });
             }
         });
-        Self { address, received, stop }
+        Self { address, received, _stop: stop.drop_guard() }
     }
 
     pub fn port(&self) -> u16 {
@@ -156,11 +146,5 @@ impl TlsServer {
     /// The decrypted bytes from all clients.
     pub fn received_bytes(&self) -> Vec<u8> {
         self.received.lock().clone()
-    }
-}
-
-impl Drop for TlsServer {
-    fn drop(&mut self) {
-        self.stop.cancel();
     }
 }

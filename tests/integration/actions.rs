@@ -221,8 +221,7 @@ async fn lost_reply_is_resolved_by_marker() {
 async fn read_only_or_stale_console_refuses_actions() {
     let Some(fixture) = Fixture::start().await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
-    kazoo.create_client("a", "Lock", "/ro/lock", json!({})).await;
-    kazoo.hold("a").await;
+    kazoo.hold_lock("a", "/ro/lock").await;
     let lock = wait_for_waiters(&fixture.console, "/ro/lock", 0).await;
     let action = release_action(&lock.holders[0]);
     let read_only =

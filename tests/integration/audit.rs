@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::console::run_command;
-use harness::proxy::Proxy;
 use harness::transaction_log::write_counts;
 use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, PrivateZooKeeper, create_sequential, options};
 use harness::{Console, Fixture, TIMEOUT, confirmation, encode_query, eventually};
@@ -45,15 +44,10 @@ struct AuditFixture {
 
 impl AuditFixture {
     async fn start() -> Option<Self> {
-        let zookeeper = zookeeper::start(options()).await?;
-        let connect = zookeeper.connect();
-        Some(Self::start_at(zookeeper, &connect).await)
+        Some(Self::new(Fixture::start_with(options(), CONFIG).await?).await)
     }
 
-    /// `connect` may lead through a proxy.
-    async fn start_at(zookeeper: PrivateZooKeeper, connect: &str) -> Self {
-        let console = Console::start_with_config(connect, CONFIG).await;
-        console.wait_until_live(TIMEOUT).await;
+    async fn new(Fixture { console, zookeeper }: Fixture) -> Self {
         let client = zookeeper::client(&zookeeper.connect()).await;
         zookeeper::put(&client, "/app/jobs", b"").await;
         Self { console, client, _zookeeper: zookeeper }
@@ -132,9 +126,8 @@ async fn action_is_logged_before_and_after() {
 
 #[tokio::test]
 async fn open_intents_are_resolved_after_crash() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
-    let proxy = Proxy::start(&zookeeper.connect()).await;
-    let mut fixture = AuditFixture::start_at(zookeeper, &proxy.connect()).await;
+    let Some((fixture, proxy)) = Fixture::start_behind_proxy(CONFIG).await else { return };
+    let mut fixture = AuditFixture::new(fixture).await;
     for round in 0..6_u64 {
         let item = fixture.create_sequential("/app/jobs/job-", format!("item {round}").as_bytes()).await;
         let plan = fixture.requeue_plan(&item).await;

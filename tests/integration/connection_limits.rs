@@ -6,6 +6,13 @@ use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+pub(crate) async fn read_until_closed(mut socket: TcpStream) -> String {
+    let mut bytes = Vec::new();
+    // The console may reset the connection.
+    tokio::time::timeout(TIMEOUT, socket.read_to_end(&mut bytes)).await.expect("the connection ends").ok();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
 async fn time_request(socket: &mut TcpStream) -> Duration {
     let start = Instant::now();
     socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
@@ -47,13 +54,7 @@ async fn excess_connections_are_refused() {
     tokio::time::sleep(Duration::from_millis(300)).await;
     let (mut reported, start) = (0, Instant::now());
     for _ in 0..1_200 {
-        let mut socket = TcpStream::connect(console.address()).await.unwrap();
-        let mut answer = Vec::new();
-        tokio::time::timeout(Duration::from_secs(5), socket.read_to_end(&mut answer))
-            .await
-            .expect("it ends")
-            .ok();
-        let answer = String::from_utf8_lossy(&answer);
+        let answer = read_until_closed(TcpStream::connect(console.address()).await.unwrap()).await;
         assert!(
             answer.is_empty() || answer.starts_with("HTTP/1.1 503") && answer.contains("Retry-After"),
             "{answer}"
@@ -81,9 +82,7 @@ async fn excess_connections_are_refused() {
 async fn try_request(console: &Console) -> Result<(), String> {
     let mut socket = TcpStream::connect(console.address()).await.map_err(|error| error.to_string())?;
     socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await.ok();
-    let mut answer = Vec::new();
-    socket.read_to_end(&mut answer).await.ok();
-    let answer = String::from_utf8_lossy(&answer).into_owned();
+    let answer = read_until_closed(socket).await;
     if answer.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(answer) }
 }
 

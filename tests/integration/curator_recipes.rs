@@ -33,7 +33,7 @@ async fn mutex_passes_to_next_waiter() {
         assert_eq!(lock.lock.holders[0].session.unwrap().to_string(), fixture.session_of(next).await);
     }
     peer.start_acquiring(&names[0]).await;
-    zookeeper::wait_for_children(&fixture.observer().await, path, 2).await;
+    zookeeper::wait_for_children(&fixture.base.client().await, path, 2).await;
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[3], &[&names[0]]).await;
     peer.release(&names[0]).await.unwrap();
@@ -50,7 +50,7 @@ async fn reentrant_mutex_has_one_member() {
         peer.hold(&names[0]).await;
     }
     peer.start_acquiring(&names[1]).await;
-    zookeeper::wait_for_children(&fixture.observer().await, path, 2).await;
+    zookeeper::wait_for_children(&fixture.base.client().await, path, 2).await;
     for _ in 0..2 {
         let lock = fixture.verified_lock(path).await.lock;
         assert_eq!((lock.held_by, lock.blocked), (1, 1));
@@ -69,7 +69,7 @@ async fn two_threads_of_one_client_are_no_deadlock() {
     for thread in ["thread 1", "thread 2"] {
         peer.create("threads", thread, "InterProcessMutex", path, json!({})).await;
     }
-    peer.queue_up(&fixture.observer().await, path, &["thread 1", "thread 2"]).await;
+    peer.queue_up(&fixture.base.client().await, path, &["thread 1", "thread 2"]).await;
     let lock = fixture.verified_lock(path).await.lock;
     assert_eq!((lock.held_by, lock.blocked), (1, 1));
     for body in lock.holders.iter().chain(&lock.waiters) {
@@ -89,7 +89,7 @@ async fn revocation_request_keeps_holder() {
     for (name, revocable) in [("revocable", true), ("impatient", false)] {
         peer.create_client(name, "InterProcessMutex", path, json!({"revocable": revocable})).await;
     }
-    peer.queue_up(&fixture.observer().await, path, &["revocable", "impatient"]).await;
+    peer.queue_up(&fixture.base.client().await, path, &["revocable", "impatient"]).await;
     let lock = fixture.verified_lock(path).await.lock;
     let holder = lock.holders[0].clone();
     assert_eq!(holder.identity, None, "without data it can be revoked");
@@ -189,7 +189,7 @@ async fn wait_for_pending_lease(fixture: &LockFixture, path: &str) -> LockBody {
 
 /// The first `leases` contenders hold immediately.
 pub(crate) async fn queue_for_leases(fixture: &LockFixture, path: &str, names: &[String], leases: usize) {
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     for (ahead, name) in names.iter().enumerate() {
         fixture.peer.start_acquiring(name).await;
         if ahead < leases {

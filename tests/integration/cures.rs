@@ -36,7 +36,7 @@ async fn cure_frees_wedged_semaphore() {
     curator_recipes::queue_for_leases(fixture, path, &names, 1).await;
     let lock = fixture.verified_lock(path).await.lock;
     // Deleting the first znode of the inner lock is what wedges the semaphore.
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     let session = lock.waiters[0].session;
     let places = zookeeper::wait_for_children(&observer, &format!("{path}/locks"), 2).await;
     for place in places {
@@ -74,13 +74,13 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
     let Some(fixture) = kazoo_recipes::fixture().await else { return };
     let (path, peer) = ("/cured/readers", &fixture.peer);
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
-    let reader = fixture.observer().await;
+    let reader = fixture.base.client().await;
     zookeeper::put(&reader, path, b"").await;
     let place = format!("{path}/{}__rlock__", "5e".repeat(16));
     let place = create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &place, b"old reader").await;
     let names = fixture.create_contenders(path, &["WriteLock"], json!({})).await;
     peer.start_acquiring(&names[0]).await;
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     let members = zookeeper::wait_for_children(&observer, path, 2).await;
     let writer = members.iter().find(|name| name.contains("__lock__")).unwrap();
     let (_, _, watcher) = reader.get_and_watch_data(&format!("{path}/{writer}")).await.unwrap();

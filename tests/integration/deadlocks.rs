@@ -160,12 +160,10 @@ async fn curator_clients_on_one_host_are_no_deadlock() {
 #[tokio::test]
 async fn concurrent_readers_both_hold() {
     let Some((fixture, peer)) = start_fixture(Peer::curator).await else { return };
-    let mut names = Vec::new();
     for client in ["reader 1", "reader 2"] {
         peer.connect_client(client).await;
         let name = create_object(&peer, client, "ReadLock", "/shared", json!({})).await;
         peer.hold(&name).await;
-        names.push(name);
     }
     let lock = matching_lock(&fixture.console, &peer, "/shared").await.lock;
     assert_eq!((lock.held_by, lock.blocked), (2, 0));

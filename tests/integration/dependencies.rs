@@ -1,16 +1,12 @@
 //! Dependencies and their licences.
 
-use std::path::PathBuf;
 use std::process::Command;
 
+use harness::requirements::package_file;
 use serde_json::Value;
 
-fn repository_root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
 fn read_file(path: &str) -> String {
-    std::fs::read_to_string(repository_root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+    std::fs::read_to_string(package_file("..").join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// Compatible with Apache-2.0.
@@ -58,16 +54,9 @@ fn dependencies_come_from_registry_with_hash() {
 #[test]
 fn licences_allow_distribution() {
     let reported = Command::new(env!("CARGO"))
-        .args([
-            "metadata",
-            "--locked",
-            "--offline",
-            "--format-version",
-            "1",
-            "--filter-platform",
-            "x86_64-unknown-linux-gnu",
-        ])
-        .current_dir(repository_root())
+        .args(["metadata", "--locked", "--offline", "--format-version", "1"])
+        .args(["--filter-platform", "x86_64-unknown-linux-gnu"])
+        .current_dir(package_file(".."))
         .output()
         .unwrap();
     assert!(reported.status.success(), "{}", String::from_utf8_lossy(&reported.stderr));

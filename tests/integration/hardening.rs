@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use harness::console::{run_command, run_with_config, serve_arguments};
+use harness::tls_server::CertificateAuthority;
 use harness::user::{PASSWORD, users_config};
 use harness::{Console, Fixture, HTTP, TIMEOUT, eventually, write_private_file};
-use reqwest::header::HeaderMap;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -14,35 +14,18 @@ use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{RefusalCode, Role, View};
 
 use crate::auth::start_with_users;
+use crate::connection_limits::read_until_closed;
 
-/// A self-signed certificate for `localhost`.
-struct TlsFiles {
-    folder: tempfile::TempDir,
-    pem: String,
-}
-
-impl TlsFiles {
-    fn new() -> Self {
-        let made =
-            rcgen::generate_simple_self_signed(vec!["localhost".to_owned(), "127.0.0.1".to_owned()]).unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        let pem = made.cert.pem();
-        std::fs::write(folder.path().join("crt"), &pem).unwrap();
-        write_private_file(folder.path(), "key", &made.signing_key.serialize_pem());
-        Self { folder, pem }
-    }
-
-    fn config(&self) -> String {
-        let at = |name: &str| self.folder.path().join(name).display().to_string();
-        format!("[tls]\ncertificate = '{}'\nkey = '{}'\n", at("crt"), at("key"))
-    }
+fn tls_config(authority: &CertificateAuthority) -> String {
+    let files = authority.issue_certificate("127.0.0.1");
+    format!("[tls]\ncertificate = '{}'\nkey = '{}'\n", files.certificate.display(), files.key.display())
 }
 
 #[tokio::test]
 async fn insecure_config_is_refused_at_start() {
     use std::os::unix::fs::PermissionsExt as _;
-    let tls = TlsFiles::new();
-    let (tls, users) = (tls.config(), users_config(&[("bob", Role::Admin, false)]));
+    let authority = CertificateAuthority::generate();
+    let (tls, users) = (tls_config(&authority), users_config(&[("bob", Role::Admin, false)]));
     let folder = tempfile::tempdir().unwrap();
     let hosts = "allowed_hosts = ['console.example']\n";
     let proxies = "trusted_proxies = ['10.0.0.1/32']\n";
@@ -95,9 +78,9 @@ async fn insecure_config_is_refused_at_start() {
 
 #[tokio::test]
 async fn console_with_certificate_speaks_only_tls() {
-    let tls = TlsFiles::new();
-    let root = reqwest::Certificate::from_pem(tls.pem.as_bytes()).unwrap();
-    let toml = format!("{}{}", users_config(&[("bob", Role::Admin, false)]), tls.config());
+    let authority = CertificateAuthority::generate();
+    let root = reqwest::Certificate::from_pem(&std::fs::read(authority.file()).unwrap()).unwrap();
+    let toml = format!("{}{}", users_config(&[("bob", Role::Admin, false)]), tls_config(&authority));
     let client = harness::http_builder().tls_certs_only([root]).build().unwrap();
     let console =
         Console::start_with_client(serve_arguments(&["test=127.0.0.1:1"], &[]), &toml, client).await;
@@ -146,19 +129,16 @@ async fn every_response_has_security_headers() {
         ("wrong login", console.try_sign_in("bob", "wrong").await.unwrap_err(), 401),
         ("long login", console.post("/login", &json!({"user": "a", "password": long})).await, 413),
     ];
-    let common: HeaderMap = HeaderMap::from_iter(
-        [
-            ("x-content-type-options", "nosniff"),
-            ("referrer-policy", "no-referrer"),
-            ("cross-origin-opener-policy", "same-origin"),
-            ("cross-origin-resource-policy", "same-origin"),
-        ]
-        .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())),
-    );
+    let common = [
+        ("x-content-type-options", "nosniff"),
+        ("referrer-policy", "no-referrer"),
+        ("cross-origin-opener-policy", "same-origin"),
+        ("cross-origin-resource-policy", "same-origin"),
+    ];
     for (kind, reply, status) in &kinds {
         assert_eq!(reply.status, *status, "{kind}: {}", reply.text);
-        for (name, value) in &common {
-            assert_eq!(reply.headers.get(name), Some(value), "{kind}: {name}");
+        for (name, value) in common {
+            assert_eq!(reply.headers[name], value, "{kind}: {name}");
         }
         let policy = reply.headers["content-security-policy"].to_str().unwrap();
         for part in [
@@ -196,23 +176,14 @@ async fn slow_or_long_headers_do_not_block_others() {
     let start = Instant::now();
     assert_eq!(console.get("/clusters").await.status, 200);
     assert!(start.elapsed() < Duration::from_secs(8), "other requests are not blocked");
-    for mut socket in slow {
-        let ended = tokio::time::timeout(Duration::from_secs(20), async {
-            let mut answer = Vec::new();
-            socket.read_to_end(&mut answer).await.ok();
-        });
-        assert!(ended.await.is_ok(), "a slow connection is closed");
+    for socket in slow {
+        read_until_closed(socket).await;
     }
     assert!(start.elapsed() < Duration::from_secs(20));
     let send = async |request: Vec<u8>| {
         let mut socket = TcpStream::connect(console.address()).await.unwrap();
         socket.write_all(&request).await.ok();
-        let mut answer = Vec::new();
-        tokio::time::timeout(Duration::from_secs(20), socket.read_to_end(&mut answer))
-            .await
-            .expect("it ends")
-            .ok();
-        String::from_utf8_lossy(&answer).lines().next().unwrap_or_default().to_owned()
+        read_until_closed(socket).await.lines().next().unwrap_or_default().to_owned()
     };
     let long = format!("GET / HTTP/1.1\r\nHost: localhost\r\nX-Long: {}\r\n\r\n", "a".repeat(40_000));
     let many = format!("GET / HTTP/1.1\r\nHost: localhost\r\n{}\r\n", "X-Many: 1\r\n".repeat(150));

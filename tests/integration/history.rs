@@ -148,8 +148,7 @@ async fn hidden_lock_has_no_past() {
     let Some(kazoo) = fixture.kazoo().await else { return };
     let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     for (name, path) in [("a", "/hidden/lock"), ("b", "/open/lock")] {
-        kazoo.create_client(name, "Lock", path, json!({})).await;
-        kazoo.hold(name).await;
+        kazoo.hold_lock(name, path).await;
     }
     let timeline = "/clusters/test/history/lock?path=/hidden/lock";
     for address in [timeline, "/clusters/test/history/lock?path=/open/lock"] {

@@ -57,7 +57,7 @@ async fn true_holder_is_never_refused() {
     let Some(fixture) = fixture().await else { return };
     let Some(other) = fixture.base.kazoo().await else { return };
     let (path, peer) = ("/true-holder/lock", &fixture.peer);
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     let line = [(peer, "first"), (&other, "second"), (peer, "third"), (peer, "fourth")];
     for (ahead, (peer, client)) in line.into_iter().enumerate() {
         peer.create_client(client, "Lock", path, json!({})).await;

@@ -25,8 +25,7 @@ const ALERT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Returns the session of the waiter. The clients are named `PATH#holder` and `PATH#waiter`.
 async fn block_lock(kazoo: &Peer, path: &str) -> String {
     let (holder, waiter) = (format!("{path}#holder"), format!("{path}#waiter"));
-    kazoo.create_client(&holder, "Lock", path, json!({})).await;
-    kazoo.hold(&holder).await;
+    kazoo.hold_lock(&holder, path).await;
     let session = kazoo.create_client(&waiter, "Lock", path, json!({})).await;
     kazoo.start_acquiring(&waiter).await;
     session

@@ -55,7 +55,7 @@ async fn persistent_lock_outlives_session() {
     assert_eq!(lock.holders[0].session, None, "a persistent znode has no owner");
     assert_eq!(lock.waiters[0].waits_for.as_ref(), Some(&lock.holders[0].path));
     peer.command(json!({"do": "end", "client": "persistent"})).await;
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     observer.sync(path).await.unwrap();
     let lock = fixture.wait_for_order(path, &["persistent"], &["heir"]).await;
     assert_eq!(peer.report().await.get("heir").unwrap().state, ObjectState::Waiting);
@@ -98,7 +98,7 @@ async fn semaphore_includes_its_inner_lock() {
     let Some(fixture) = fixture().await else { return };
     let (path, peer) = ("/kazoo/semaphore", &fixture.peer);
     let names = fixture.create_contenders(path, &["Semaphore"; 5], json!({"leases": 2})).await;
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     peer.hold(&names[0]).await;
     let lock = fixture.verified_lock(path).await.lock;
     assert_eq!((lock.kind, lock.capacity, lock.held_by), (LockKind::Semaphore, Some(2), 1));
@@ -328,7 +328,7 @@ async fn client_names_are_shown_unescaped() {
     peer.hold(names[0]).await;
     for (ahead, name) in names[1..].iter().enumerate() {
         peer.start_acquiring(name).await;
-        let observer = fixture.observer().await;
+        let observer = fixture.base.client().await;
         zookeeper::wait_for_children(&observer, "/kazoo/named-__lock__", ahead + 1).await;
     }
     fixture.wait_for_order(path, &names[..1], &names[1..]).await;

@@ -38,11 +38,6 @@ impl LockFixture {
         &self.base.console
     }
 
-    /// A client that uses neither the library nor the console.
-    pub(crate) async fn observer(&self) -> zookeeper_client::Client {
-        zookeeper::client(&self.base.zookeeper.connect()).await
-    }
-
     /// Creates one object and session for each kind, named `PATH#0`, `PATH#1`, …
     pub(crate) async fn create_contenders(&self, path: &str, kinds: &[&str], more: Value) -> Vec<String> {
         let mut names = Vec::new();
@@ -58,7 +53,7 @@ impl LockFixture {
     pub(crate) async fn queue_contenders(&self, path: &str, kinds: &[&str], more: Value) -> Vec<String> {
         let names = self.create_contenders(path, kinds, more).await;
         let objects: Vec<&str> = names.iter().map(String::as_str).collect();
-        self.peer.queue_up(&self.observer().await, path, &objects).await;
+        self.peer.queue_up(&self.base.client().await, path, &objects).await;
         names
     }
 
@@ -140,7 +135,7 @@ impl LockFixture {
         let names = self.create_contenders(path, &[kind; 3], json!({"members": 3})).await;
         for (ahead, name) in names[..2].iter().enumerate() {
             peer.start_acquiring(name).await;
-            zookeeper::wait_for_children(&self.observer().await, path, ahead + 1).await;
+            zookeeper::wait_for_children(&self.base.client().await, path, ahead + 1).await;
         }
         let lock = self.verified_lock(path).await.lock;
         assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Barrier, 0, 2));
@@ -216,8 +211,7 @@ impl LockFixture {
         for path in paths {
             matching_lock(self.console(), &self.peer, path).await;
         }
-        let session: SessionId =
-            serde_json::from_value(Value::String(self.session_of(object).await)).unwrap();
+        let session: SessionId = serde_json::from_value(json!(self.session_of(object).await)).unwrap();
         self.assert_planned_effects(paths, &Action::Evict(SessionTarget { session }), &[session]).await
     }
 

@@ -10,6 +10,14 @@ use zooscope_protocol::auth::SignInError;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{AuthMode, RefusalCode, Role, View};
 
+const INVALID_SIGNATURES: [TokenSignature; 5] = [
+    TokenSignature::Foreign,
+    TokenSignature::Unknown,
+    TokenSignature::Confused,
+    TokenSignature::Shared,
+    TokenSignature::Nothing,
+];
+
 struct OidcFixture {
     idp: Idp,
     console: Console,
@@ -21,14 +29,8 @@ impl OidcFixture {
     async fn start() -> Self {
         let idp = Idp::start().await;
         let folder = tempfile::tempdir().unwrap();
-        let secret = harness::write_private_file(folder.path(), "secret", CLIENT_SECRET);
-        let toml = format!(
-            "[auth]\nmode = 'oidc'\n[auth.oidc]\nissuer = '{}'\nclient_id = '{CLIENT_ID}'\nclient_secret_file = '{}'\n\
-             redirect_url = 'http://127.0.0.1:9180/oidc/callback'\nroles = {{ admin = ['zk'], viewer = ['staff', 'user:sub-7'] }}\n\
-             approvers = ['zk']\n",
-            idp.issuer,
-            secret.display()
-        );
+        let roles = "roles = { admin = ['zk'], viewer = ['staff', 'user:sub-7'] }\napprovers = ['zk']\n";
+        let toml = idp.console_config(folder.path()) + roles;
         let console = Console::start_with_config("127.0.0.1:1", &toml).await;
         Self { idp, console, _folder: folder }
     }
@@ -62,12 +64,18 @@ impl OidcFixture {
     }
 }
 
+/// `null` removes the claim.
+fn set_claim(claims: &mut Value, name: &str, value: &Value) {
+    if value.is_null() {
+        claims.as_object_mut().unwrap().remove(name);
+    } else {
+        claims[name] = value.clone();
+    }
+}
+
 fn session_cookie(reply: &Reply) -> Option<String> {
-    let cookies = reply.headers.get_all("set-cookie").iter().filter_map(|cookie| cookie.to_str().ok());
-    cookies
-        .filter(|cookie| cookie.starts_with("zooscope="))
-        .map(|cookie| cookie.split(';').next().unwrap().to_owned())
-        .next()
+    let mut cookies = reply.headers.get_all("set-cookie").iter().filter_map(|cookie| cookie.to_str().ok());
+    cookies.find(|cookie| cookie.starts_with("zooscope="))?.split(';').next().map(str::to_owned)
 }
 
 /// The user is redirected to the sign-in page with a reason.
@@ -103,11 +111,8 @@ async fn provider_signs_in_its_users() {
 
     for signed in [TokenSignature::Rsa, TokenSignature::Ed25519] {
         let (asked, kept) = fixture.start_sign_in("?back=/c/test/locks", &[]).await;
-        let code = fixture.idp.issue_code(
-            &asked,
-            Some(&fixture.idp.claims(&asked, "sub-1", &["staff", "zk"])),
-            signed,
-        );
+        let claims = fixture.idp.claims(&asked, "sub-1", &["staff", "zk"]);
+        let code = fixture.idp.issue_code(&asked, Some(&claims), signed);
         let reply = fixture.finish_sign_in(&asked, &kept, &code).await;
         assert_eq!(
             (reply.status, reply.headers["location"].to_str().unwrap()),
@@ -132,13 +137,7 @@ async fn provider_signs_in_its_users() {
 async fn invalid_tokens_are_refused() {
     let fixture = OidcFixture::start().await;
     let now = zooscope::clock::now().0 / 1_000;
-    for signed in [
-        TokenSignature::Foreign,
-        TokenSignature::Unknown,
-        TokenSignature::Confused,
-        TokenSignature::Shared,
-        TokenSignature::Nothing,
-    ] {
+    for signed in INVALID_SIGNATURES {
         assert_refused(&fixture.sign_in(signed, |_| {}).await, &format!("{signed:?}"));
     }
     let tampered =
@@ -167,15 +166,7 @@ async fn invalid_tokens_are_refused() {
         ("groups", Value::Null),
     ];
     for (claim, value) in wrong {
-        let reply = fixture
-            .sign_in(TokenSignature::Rsa, |claims| {
-                if value.is_null() {
-                    claims.as_object_mut().unwrap().remove(claim);
-                } else {
-                    claims[claim] = value.clone();
-                }
-            })
-            .await;
+        let reply = fixture.sign_in(TokenSignature::Rsa, |claims| set_claim(claims, claim, &value)).await;
         let why = assert_refused(&reply, &format!("{claim} = {value}"));
         assert_eq!(why == SignInError::NoRole, claim == "groups", "{claim} = {value}: {why:?}");
     }
@@ -191,11 +182,8 @@ async fn code_is_single_use_and_bound_to_browser() {
     let fixture = OidcFixture::start().await;
     let ready = async || {
         let (asked, kept) = fixture.start_sign_in("", &[]).await;
-        let code = fixture.idp.issue_code(
-            &asked,
-            Some(&fixture.idp.claims(&asked, "sub-1", &["zk"])),
-            TokenSignature::Rsa,
-        );
+        let claims = fixture.idp.claims(&asked, "sub-1", &["zk"]);
+        let code = fixture.idp.issue_code(&asked, Some(&claims), TokenSignature::Rsa);
         (asked, kept, code)
     };
     let (asked, kept, code) = ready().await;
@@ -284,14 +272,7 @@ async fn only_provider_signs_users_out() {
 
     // Invalid logout tokens.
     let mut wrong: Vec<(&str, Value, TokenSignature)> = Vec::new();
-    for signed in [
-        TokenSignature::Foreign,
-        TokenSignature::Unknown,
-        TokenSignature::Confused,
-        TokenSignature::Shared,
-        TokenSignature::Nothing,
-        TokenSignature::Tampered,
-    ] {
+    for signed in INVALID_SIGNATURES.into_iter().chain([TokenSignature::Tampered]) {
         wrong.push(("invalid signature", valid(), signed));
     }
     for (what, change) in [
@@ -316,11 +297,7 @@ async fn only_provider_signs_users_out() {
     ] {
         let mut claims = valid();
         for (key, value) in change.as_object().unwrap() {
-            if value.is_null() {
-                claims.as_object_mut().unwrap().remove(key);
-            } else {
-                claims[key] = value.clone();
-            }
+            set_claim(&mut claims, key, value);
         }
         wrong.push((what, claims, TokenSignature::Rsa));
     }
@@ -328,7 +305,7 @@ async fn only_provider_signs_users_out() {
         if number % 10 == 9 {
             tokio::time::sleep(Duration::from_millis(1_100)).await;
         }
-        let reply = order(&fixture.idp.sign_logout_token(claims, *signed)).await;
+        let reply = order(&fixture.idp.sign(claims, *signed)).await;
         assert_eq!(reply.status, 400, "{what} {signed:?}: {}", reply.text);
         assert!(alive(&first).await && alive(&second).await, "{what}");
     }
@@ -342,7 +319,7 @@ async fn only_provider_signs_users_out() {
     let user = fixture.console.with_cookie(&first);
     let mut stream = user.stream(Codec::Json).await;
     stream.load(View::Overview).await;
-    let token = fixture.idp.sign_logout_token(&valid(), TokenSignature::Rsa);
+    let token = fixture.idp.sign(&valid(), TokenSignature::Rsa);
     let reply = order(&token).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     assert_eq!(reply.headers["cache-control"], "no-store");
@@ -358,10 +335,9 @@ async fn only_provider_signs_users_out() {
 
     // Most requests of a flood are refused immediately.
     let flood = (0..100).map(|number| {
-        let token = fixture.idp.sign_logout_token(
-            &fixture.idp.logout_claims("nobody", &format!("flood-{number}")),
-            TokenSignature::Foreign,
-        );
+        let token = fixture
+            .idp
+            .sign(&fixture.idp.logout_claims("nobody", &format!("flood-{number}")), TokenSignature::Foreign);
         let order = &order;
         async move { order(&token).await.status }
     });

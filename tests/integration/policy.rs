@@ -18,8 +18,7 @@ use crate::queue_fixture::{child_names, create_items, dead_letter_action};
 /// Acquires a lock, and returns the action that releases it by force.
 async fn hold_lock(kazoo: &Peer, user: &ApiClient, path: &str) -> Action {
     let name = path.replace('/', "-");
-    kazoo.create_client(&name, "Lock", path, json!({})).await;
-    kazoo.hold(&name).await;
+    kazoo.hold_lock(&name, path).await;
     release_action(&user.wait_for_holder(path).await)
 }
 

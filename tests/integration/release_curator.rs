@@ -77,7 +77,7 @@ async fn evict_releases_multi_lock_at_all_paths() {
         .await;
     let peer = &fixture.peer;
     peer.start_acquiring(&names[0]).await;
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     for path in paths {
         zookeeper::wait_for_children(&observer, path, 1).await;
         peer.wait_for_state(&format!("{}@{path}", names[0]), ObjectState::Holding).await;
@@ -115,7 +115,7 @@ async fn create_holder_and_waiter(
     fixture.peer.command(client).await;
     fixture.peer.create(&names[0], &names[0], "InterProcessMutex", path, holder).await;
     fixture.peer.create_client(&names[1], "InterProcessMutex", path, json!({})).await;
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     fixture.peer.queue_up(&observer, path, &[&names[0], &names[1]]).await;
     (fixture.verified_lock(path).await, names)
 }
@@ -182,7 +182,7 @@ async fn non_revocable_holder_is_not_asked() {
     let holder = &lock.lock.holders[0];
     let refused = fixture.console().plan(&Action::Revoke(holder.into())).await.unwrap_err();
     assert_eq!(refused.code, RefusalCode::NotAllowed);
-    let (data, _) = fixture.observer().await.get_data(holder.path.as_str()).await.unwrap();
+    let (data, _) = fixture.base.client().await.get_data(holder.path.as_str()).await.unwrap();
     assert_eq!(data, b"", "the znode has not changed");
     fixture.hand_over(&names[0], &[&names[1]]).await;
 }

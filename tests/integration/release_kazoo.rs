@@ -27,7 +27,7 @@ async fn released_semaphore_lease_passes_to_next() {
     for name in &names[..2] {
         fixture.peer.hold(name).await;
     }
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     for (ahead, name) in names[2..].iter().enumerate() {
         fixture.peer.start_acquiring(name).await;
         zookeeper::wait_for_children(&observer, "/freed/semaphore-__lock__", ahead + 1).await;
@@ -113,7 +113,7 @@ async fn orphaned_semaphore_lease_is_released() {
     }
     killed.hold("m0").await;
     peer.hold("m1").await;
-    let observer = fixture.observer().await;
+    let observer = fixture.base.client().await;
     for (ahead, name) in ["m2", "m3", "m4"].into_iter().enumerate() {
         peer.start_acquiring(name).await;
         zookeeper::wait_for_children(&observer, "/freed/persistent-semaphore-__lock__", ahead + 1).await;
@@ -154,14 +154,11 @@ async fn evict_releases_all_locks_of_session() {
     let kinds = ["Lock", "WriteLock", "Semaphore", "Election"];
     let paths = kinds.map(|kind| format!("/evicted/{kind}"));
     for (kind, path) in kinds.iter().zip(&paths) {
-        for client in ["hoarder", "heir"].map(|who| format!("{who}{path}")) {
-            let owner = if client.starts_with("hoarder") { "hoarder".to_owned() } else { client.clone() };
-            if owner == client {
-                peer.connect_client(&client).await;
-            }
-            peer.create(&owner, &client, kind, path, json!({"leases": 1, "identifier": client})).await;
-            if owner == client { peer.start_acquiring(&client).await } else { peer.hold(&client).await }
-        }
+        let (held, waiter) = (format!("hoarder{path}"), format!("heir{path}"));
+        peer.create("hoarder", &held, kind, path, json!({"leases": 1, "identifier": held})).await;
+        peer.hold(&held).await;
+        peer.create_client(&waiter, kind, path, json!({"leases": 1})).await;
+        peer.start_acquiring(&waiter).await;
     }
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     for path in &paths {

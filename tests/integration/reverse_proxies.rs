@@ -29,7 +29,7 @@ struct Site {
 impl Site {
     async fn start(config: &str) -> Self {
         let console = Console::start_with_config("127.0.0.1:1", config).await;
-        let (authority, port) = (CertificateAuthority::new(), unused_port());
+        let (authority, port) = (CertificateAuthority::generate(), unused_port());
         let (files, origin) = (authority.issue_certificate(HOST), format!("https://{HOST}:{port}"));
         let replacements = vec![
             ("127.0.0.1:9180", console.address().to_owned()),

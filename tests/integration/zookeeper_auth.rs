@@ -144,7 +144,7 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
 async fn password_is_sent_only_to_verified_server() {
     let Some(server) = zookeeper::start(options()).await else { return };
     let connect = server.connect();
-    let (authority, other) = (CertificateAuthority::new(), CertificateAuthority::new());
+    let (authority, other) = (CertificateAuthority::generate(), CertificateAuthority::generate());
     let valid = ServerCertificate { name: "localhost", expired: false };
     let folder = tempfile::tempdir().unwrap();
     let config = |connect: &str| {
@@ -299,7 +299,7 @@ async fn sasl_authenticates_mirror_and_actor() {
 
 #[tokio::test]
 async fn certificate_authenticates_mirror_and_actor() {
-    let authority = CertificateAuthority::new();
+    let authority = CertificateAuthority::generate();
     let (options, port) = certificate_server(&authority);
     let Some(server) = zookeeper::start(options).await else { return };
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);

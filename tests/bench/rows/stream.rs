@@ -68,7 +68,7 @@ pub(super) async fn write_rate() -> Result<Vec<Row>, Box<dyn Error>> {
     console.wait_until_live(TIMEOUT).await;
     let found = write_rate::measure(&zookeeper.connect(), &console, measurement_time()).await;
     let lag = found.lag.percentile(99.0);
-    let (early, late) = found.memory.ok_or("the operating system does not report memory")?;
+    let (early, late) = found.memory.ok_or(super::NO_MEMORY_REPORT)?;
     let growth = late as f64 / early as f64;
     Ok(vec![
         Row::new(
@@ -110,7 +110,7 @@ pub(super) async fn many_browsers() -> Result<Vec<Row>, Box<dyn Error>> {
     let found =
         many_browsers::measure(&zookeeper.connect(), &console, browsers, 1_000, measurement_time() / 2).await;
     let what = format!("{} browsers on the list of locks, 1,000 changes a second", format_count(browsers));
-    let bytes = found.bytes_each.ok_or("the operating system does not report memory")?;
+    let bytes = found.bytes_each.ok_or(super::NO_MEMORY_REPORT)?;
     Ok(vec![
         Row::new(
             format!("{what}: processor time"),

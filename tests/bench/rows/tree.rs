@@ -26,20 +26,14 @@ const BYTES_PER_ZNODE: usize = 64;
 /// Compares the first scan with the caches of kazoo and Curator, without the start of the process.
 pub(super) async fn library_caches() -> Result<Vec<Row>, Box<dyn Error>> {
     let each = (znode_count() / 1_000).max(1);
-    let whole = SeededZooKeeper::start(
-        TreeSize { directories: 100, znodes_each: each, bytes_each: BYTES_PER_ZNODE },
-        1_024,
-    )
-    .await?;
+    let size = TreeSize { directories: 100, znodes_each: each, bytes_each: BYTES_PER_ZNODE };
+    let whole = SeededZooKeeper::start(size, 1_024).await?;
     let kazoo = caches::time_kazoo_cache(&whole.zookeeper.connect(), ROOT).await?;
     let mut rows = vec![compare_with_cache(&whole, "kazoo's TreeCache", kazoo, 200.0).await];
     drop(whole);
     let directories = (caches::CURATOR_MAX_ZNODES / each).clamp(1, 100);
-    let part = SeededZooKeeper::start(
-        TreeSize { directories, znodes_each: each, bytes_each: BYTES_PER_ZNODE },
-        1_024,
-    )
-    .await?;
+    let size = TreeSize { directories, znodes_each: each, bytes_each: BYTES_PER_ZNODE };
+    let part = SeededZooKeeper::start(size, 1_024).await?;
     let curator = caches::time_curator_cache(&part.zookeeper.connect(), ROOT).await?;
     rows.push(compare_with_cache(&part, "Curator's CuratorCache", curator, 40.0).await);
     Ok(rows)
@@ -137,20 +131,17 @@ pub(super) async fn large_tree(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<R
                 unlimited.min(scan::measure(&seeded, Budget::Unlimited, SCAN_TIMEOUT).await.since_start);
         }
         let what = format!("first scan of {count} znodes until live");
-        rows.push(duration_row(
-            format!("{what}; against plain multi-reads"),
-            took,
-            walked,
-            2.0,
-            format_seconds,
-        ));
-        rows.push(duration_row(
-            format!("{what}; against an unlimited rate"),
-            took,
-            unlimited,
-            1.5,
-            format_seconds,
-        ));
+        for (name, reference, max_ratio) in
+            [("plain multi-reads", walked, 2.0), ("an unlimited rate", unlimited, 1.5)]
+        {
+            rows.push(duration_row(
+                format!("{what}; against {name}"),
+                took,
+                reference,
+                max_ratio,
+                format_seconds,
+            ));
+        }
     }
     if is_wanted("rescan") {
         rows.push(rescan_row(&rescan::measure(&seeded, SCAN_TIMEOUT).await, &count));
@@ -269,13 +260,9 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
     let empty_zookeeper = harness::zookeeper::PrivateZooKeeper::start(harness::zookeeper::options()).await?;
     let empty = harness::Console::start(&empty_zookeeper.connect()).await;
     empty.wait_until_live(SCAN_TIMEOUT).await;
-    let base = memory::wait_until_stable(&empty, SCAN_TIMEOUT / 10)
-        .await
-        .ok_or("the operating system does not report memory")?;
+    let base = memory::wait_until_stable(&empty, SCAN_TIMEOUT / 10).await.ok_or(super::NO_MEMORY_REPORT)?;
     let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await.console;
-    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT / 10)
-        .await
-        .ok_or("the operating system does not report memory")?;
+    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT / 10).await.ok_or(super::NO_MEMORY_REPORT)?;
     let each = full as f64 / size.leaf_count() as f64;
     let left = size.znodes_each / 100;
     seeded.delete_all_but(left).await;
@@ -286,9 +273,7 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
         if (rest..rest + 20).contains(&znodes) { Ok(()) } else { Err(znodes) }
     })
     .await;
-    let after = memory::wait_until_stable(&console, SCAN_TIMEOUT / 5)
-        .await
-        .ok_or("the operating system does not report memory")?;
+    let after = memory::wait_until_stable(&console, SCAN_TIMEOUT / 5).await.ok_or(super::NO_MEMORY_REPORT)?;
     let back = full.saturating_sub(after) as f64 / full.saturating_sub(base).max(1) as f64;
     Ok(vec![
         Row::new(

@@ -7,44 +7,33 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::requirements::{MissingRequirement, find_program as find, package_file};
+use crate::requirements::{MissingRequirement, find_program, package_file};
 
 pub(super) const INSTALL_HINT: &str = "Debian: `apt install libcurator-recipes-java libjackson2-databind-java \
                                default-jdk-headless`; else ZOOSCOPE_PEERS_CLASSPATH";
 
-pub(super) struct Program {
-    pub(super) java: PathBuf,
-    /// Libraries and compiled classes.
-    pub(super) class_path: OsString,
-}
-
-pub(super) fn program() -> Result<Program, MissingRequirement> {
-    let (java, javac) =
-        (find_java_tool("java", "ZOOSCOPE_PEERS_JAVA")?, find_java_tool("javac", "ZOOSCOPE_PEERS_JAVAC")?);
-    let libraries = library_path()?;
-    let classes = compile_classes(&javac, &libraries)
+pub(super) fn peer_command() -> Result<Command, MissingRequirement> {
+    let mut class_path = library_path()?;
+    let classes = compile_classes(&find_java_tool("javac", "ZOOSCOPE_PEERS_JAVAC")?, &class_path)
         .map_err(|error| MissingRequirement::new(format!("Curator's client ({error})"), INSTALL_HINT))?;
-    let class_path = std::env::split_paths(&libraries).chain([classes]);
-    let class_path = std::env::join_paths(class_path)
-        .map_err(|error| MissingRequirement::new(error.to_string(), "use a path without a colon"))?;
-    Ok(Program { java, class_path })
+    class_path.push(":");
+    class_path.push(classes);
+    let mut command = java_command(&class_path)?;
+    command.args(["-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
+    command.arg("CuratorPeer");
+    Ok(command)
 }
 
-/// Runs a single source file with Curator's libraries.
-pub(crate) fn java_command(name: &str) -> Result<Command, MissingRequirement> {
+pub(crate) fn java_command(class_path: &OsString) -> Result<Command, MissingRequirement> {
     let mut command = Command::new(find_java_tool("java", "ZOOSCOPE_PEERS_JAVA")?);
-    command
-        .arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=off")
-        .arg("-cp")
-        .arg(library_path()?)
-        .arg(package_file(name));
+    command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"]).arg(class_path);
     Ok(command)
 }
 
 fn find_java_tool(name: &str, variable: &str) -> Result<PathBuf, MissingRequirement> {
     match std::env::var_os("JAVA_HOME").map(|home| Path::new(&home).join("bin").join(name)) {
         Some(tool) if tool.is_file() => Ok(tool),
-        _ => find(variable, &[name], INSTALL_HINT),
+        _ => find_program(variable, &[name], INSTALL_HINT),
     }
 }
 
@@ -85,7 +74,7 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
     }
 }
 
-fn library_path() -> Result<OsString, MissingRequirement> {
+pub(crate) fn library_path() -> Result<OsString, MissingRequirement> {
     if let Some(path) = std::env::var_os("ZOOSCOPE_PEERS_CLASSPATH").filter(|path| !path.is_empty()) {
         return Ok(path);
     }
@@ -105,6 +94,5 @@ fn library_path() -> Result<OsString, MissingRequirement> {
     if let Some(absent) = jars.iter().find(|jar| !jar.is_file()) {
         return Err(MissingRequirement::new(absent.display().to_string(), INSTALL_HINT));
     }
-    std::env::join_paths(jars)
-        .map_err(|error| MissingRequirement::new(error.to_string(), "use a path without a colon"))
+    Ok(std::env::join_paths(jars).expect("paths without a colon"))
 }

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
-
 use super::many_browsers::{CommitTimes, ContendedLocks};
 use super::seeded_zookeeper;
 use crate::browser::{Browser, Frames};
@@ -58,31 +56,25 @@ pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Clie
     let client = seeded_zookeeper::client(connect).await;
     client.mkdir(LOCKS_ROOT, &PERSISTENT).await.expect("a directory");
     let numbers: Vec<usize> = (0..count).collect();
-    stream::iter(numbers.chunks(250))
-        .for_each_concurrent(4, |numbers| {
-            let client = &client;
-            async move {
-                let mut writer = client.new_multi_writer();
-                for number in numbers {
-                    let lock = format!("{LOCKS_ROOT}/lock-{number:05}");
-                    writer.add_create(&lock, b"", &PERSISTENT).expect("a valid path");
-                    let contender = format!("{lock}/{}", kazoo_contender(*number));
-                    writer.add_create(&contender, b"a worker", &EPHEMERAL).expect("a valid path");
-                }
-                writer.commit().await.expect("locks are created");
-            }
-        })
-        .await;
+    for numbers in numbers.chunks(250) {
+        let mut writer = client.new_multi_writer();
+        for number in numbers {
+            let lock = format!("{LOCKS_ROOT}/lock-{number:05}");
+            writer.add_create(&lock, b"", &PERSISTENT).expect("a valid path");
+            let contender = format!("{lock}/{}", kazoo_contender(*number));
+            writer.add_create(&contender, b"a worker", &EPHEMERAL).expect("a valid path");
+        }
+        writer.commit().await.expect("locks are created");
+    }
     client
 }
 
 /// In milliseconds.
 pub async fn time_cold_load(console: &Console, browser: &Browser, count: usize) -> f64 {
     browser.open(&console.url(&format!("/c/{CLUSTER}/locks"))).await;
-    let number = format!("{count}");
     let listed = format!(
         "document.querySelectorAll('[data-testid=lock-row]').length >= 10 && \
-         (document.querySelector('main h1')?.parentElement?.textContent ?? '').replace(/\\D/g, '') === '{number}'"
+         (document.querySelector('main h1')?.parentElement?.textContent ?? '').replace(/\\D/g, '') === '{count}'"
     );
     browser.time_since_navigation(&listed).await
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use zooscope_demo::child::Child;
 
 use crate::peers;
-use crate::requirements::MissingRequirement;
+use crate::requirements::{MissingRequirement, package_file};
 
 #[derive(Debug, Clone, Copy)]
 pub struct CacheTiming {
@@ -20,8 +20,8 @@ pub struct CacheTiming {
 pub const CURATOR_MAX_ZNODES: usize = 60_000;
 
 pub async fn time_curator_cache(connect: &str, root: &str) -> Result<CacheTiming, MissingRequirement> {
-    let mut command = peers::curator::java_command("peers/caches/CacheClock.java")?;
-    command.args([connect, root]);
+    let mut command = peers::curator::java_command(&peers::curator::library_path()?)?;
+    command.arg(package_file("peers/caches/CacheClock.java")).args([connect, root]);
     Ok(run_cache(command).await)
 }
 
@@ -35,11 +35,8 @@ pub async fn time_kazoo_cache(connect: &str, root: &str) -> Result<CacheTiming, 
 async fn run_cache(mut command: Command) -> CacheTiming {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
     let mut child = Child::spawn(&mut command).expect("the peer starts");
-    let mut output = child.process().stdout.take().expect("a pipe");
-    let text = tokio::task::spawn_blocking(move || {
-        let mut text = String::new();
-        std::io::Read::read_to_string(&mut output, &mut text).map(|_| text)
-    });
+    let output = child.process().stdout.take().expect("a pipe");
+    let text = tokio::task::spawn_blocking(move || std::io::read_to_string(output));
     let text = text.await.expect("the output is read").expect("a result");
     let (took, znodes) = text.trim().split_once(' ').expect("milliseconds and a count");
     let took = Duration::from_secs_f64(took.parse::<f64>().expect("a number") / 1_000.0);

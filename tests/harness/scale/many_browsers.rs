@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use zookeeper_client::Client;
@@ -21,8 +21,9 @@ use crate::console::CLUSTER;
 use crate::stream::StreamClient;
 use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
 
-/// Root, number of locks, contenders of each lock.
-const LOCKS: (&str, usize, usize) = ("/contended", 100, 4);
+const ROOT: &str = "/contended";
+const LOCKS: usize = 100;
+const CONTENDERS_PER_LOCK: usize = 4;
 const SESSIONS: usize = 8;
 /// Browsers that decode each frame immediately, to measure the lag.
 const SAMPLED_BROWSERS: usize = 20;
@@ -56,15 +57,14 @@ pub async fn measure(
     let mut locks = ContendedLocks::create(connect).await;
     crate::eventually("the locks are recognised", Duration::from_secs(20), async || {
         let found = console.locks().await.len();
-        if found >= LOCKS.1 { Ok(()) } else { Err(found) }
+        if found >= LOCKS { Ok(()) } else { Err(found) }
     })
     .await;
     let before = console.resident_kib();
     let committed: CommitTimes = Arc::default();
     let frames: SharedFrames = Arc::default();
     let (stop, stopped) = watch::channel(false);
-    // Read at the end. A lost sample would distort the result, so a full channel panics.
-    let (lags, mut lag) = mpsc::channel(1 << 22);
+    let lags: Arc<Mutex<Vec<Duration>>> = Arc::default();
     let mut tasks = JoinSet::new();
     for number in 0..browsers {
         let mut stream = StreamClient::open(console).await;
@@ -86,8 +86,7 @@ pub async fn measure(
                     let committed = committed.lock();
                     let new_holders = now.iter().filter(|(path, holder)| shown.get(*path) != Some(holder));
                     for commit in new_holders.filter_map(|(_, holder)| committed.get(holder)) {
-                        // The receiver is dropped after the measurement.
-                        lags.try_send(last.saturating_duration_since(*commit)).expect("the channel has room");
+                        lags.lock().push(last.saturating_duration_since(*commit));
                     }
                     drop(committed);
                     shown = now;
@@ -97,7 +96,6 @@ pub async fn measure(
             tasks.spawn(collect_frames(stream, frames.clone(), stopped.clone()));
         }
     }
-    drop(lags);
     let mut stalled = StreamClient::open(console).await;
     stalled.subscribe(view()).await;
 
@@ -134,10 +132,7 @@ pub async fn measure(
         last = last.max(at);
     }
     drop(stalled);
-    let mut sample = Vec::new();
-    while let Ok(one) = lag.try_recv() {
-        sample.push(one);
-    }
+    let lag = Quantiles::of(lags.lock().clone());
     let bytes_each = before
         .zip(after)
         .map(|(before, after)| after.saturating_sub(before) * 1_024 / browsers.max(1) as u64);
@@ -145,7 +140,7 @@ pub async fn measure(
         per_second: changes as f64 / took,
         cores,
         bytes_each,
-        lag: Quantiles::of(sample),
+        lag,
         converged_after: (correct == browsers).then(|| last - ended),
         correct_browsers: correct,
     }
@@ -210,7 +205,7 @@ async fn collect_frames(
 pub type CommitTimes = Arc<Mutex<HashMap<String, Instant>>>;
 
 fn view() -> View {
-    View::Locks { query: LOCKS.0.to_owned(), sort: LockSort::Path, limit: 1_000 }
+    View::Locks { query: ROOT.to_owned(), sort: LockSort::Path, limit: 1_000 }
 }
 
 fn holders(list: &zooscope_protocol::view::LockList) -> Holders {
@@ -231,10 +226,10 @@ impl ContendedLocks {
         for _ in 0..SESSIONS {
             clients.push(seeded_zookeeper::client(connect).await);
         }
-        let mut locks = Self { clients, queues: vec![Default::default(); LOCKS.1], next: 0 };
-        for lock in 0..LOCKS.1 {
+        let mut locks = Self { clients, queues: vec![Default::default(); LOCKS], next: 0 };
+        for lock in 0..LOCKS {
             locks.clients[0].mkdir(&lock_path(lock), &PERSISTENT).await.expect("a lock is created");
-            for _ in 0..LOCKS.2 {
+            for _ in 0..CONTENDERS_PER_LOCK {
                 locks.create_contender(lock).await;
             }
         }
@@ -265,17 +260,12 @@ impl ContendedLocks {
             ticks.tick().await;
             let mut changing = Vec::new();
             for _ in 0..locks_per_tick {
-                lock = (lock + 1) % LOCKS.1;
+                lock = (lock + 1) % LOCKS;
                 let (owner, old) = self.queues[lock].pop_front().expect("a holder");
                 let (session, new) = self.enqueue_contender(lock);
                 let (_, holder) = self.queues[lock].front().expect("a waiter").clone();
-                changing.push((
-                    owner,
-                    format!("{}/{old}", lock_path(lock)),
-                    session,
-                    format!("{}/{new}", lock_path(lock)),
-                    holder,
-                ));
+                let [old, new] = [old, new].map(|name| format!("{}/{name}", lock_path(lock)));
+                changing.push((owner, old, session, new, holder));
             }
             let clients = &self.clients;
             let changing = changing.into_iter().map(|(owner, old, session, new, holder)| async move {
@@ -296,7 +286,7 @@ impl ContendedLocks {
     /// According to ZooKeeper.
     async fn actual_holders(&self) -> Holders {
         let mut holders = Holders::new();
-        for lock in 0..LOCKS.1 {
+        for lock in 0..LOCKS {
             let directory = lock_path(lock);
             let names = self.clients[0].list_children(&directory).await.expect("a listing");
             let first = names.into_iter().min().expect("a holder");
@@ -307,5 +297,5 @@ impl ContendedLocks {
 }
 
 fn lock_path(lock: usize) -> String {
-    format!("{}/l{lock:03}", LOCKS.0)
+    format!("{ROOT}/l{lock:03}")
 }

@@ -14,7 +14,6 @@ const IN_FLIGHT: usize = 4;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct WalkResult {
     pub znodes: usize,
-    pub bytes: usize,
     pub took: Duration,
 }
 
@@ -54,9 +53,8 @@ pub async fn walk(client: &Client, root: &str) -> WalkResult {
         let Some((batch, results)) = in_flight.next().await else { break };
         for (read, result) in batch.into_iter().zip(results) {
             match (read, result) {
-                (PendingRead::Data(path), MultiReadResult::Data { data, stat }) => {
+                (PendingRead::Data(path), MultiReadResult::Data { stat, .. }) => {
                     walked.znodes += 1;
-                    walked.bytes += data.len();
                     if stat.num_children > 0 {
                         pending.push_front(PendingRead::Children(path));
                     }

@@ -27,7 +27,6 @@ pub struct RescanResult {
     pub changed_frames: Vec<usize>,
     /// Frames for each view without a change. Should be 0.
     pub unchanged_frames: Vec<usize>,
-    pub resident: Option<u64>,
 }
 
 /// Disconnects the console, changes ten znodes, and reconnects it.
@@ -89,7 +88,6 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
         reported_differences: reported,
         changed_frames: frames,
         unchanged_frames: unchanged,
-        resident: console.resident_kib(),
     }
 }
 

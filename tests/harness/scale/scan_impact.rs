@@ -1,6 +1,6 @@
 //! Measures the latency of another client, with and without a console that scans.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use tokio::time::{MissedTickBehavior, interval};
@@ -16,10 +16,12 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(2);
 /// Alternate often, so that other load on the machine affects both sides.
 const ROUNDS: u32 = 5;
 
-/// Current phase.
-const IDLE: u8 = 0;
-const WITHOUT_CONSOLE: u8 = 1;
-const DURING_SCAN: u8 = 2;
+#[derive(Clone, Copy, PartialEq)]
+enum Phase {
+    Idle,
+    WithoutConsole,
+    DuringScan,
+}
 
 #[derive(Debug, Clone)]
 pub struct ScanImpact {
@@ -38,22 +40,22 @@ pub struct Latency {
 pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
     let client = seeded_zookeeper::client(&seeded.zookeeper.connect()).await;
     zookeeper::put(&client, ZNODE, b"").await;
-    let (phase, stop) = (AtomicU8::new(IDLE), CancellationToken::new());
+    let (phase, stop) = (Cell::new(Phase::Idle), CancellationToken::new());
     let rounds = async {
         // Let the server warm up.
         tokio::time::sleep(span / 4).await;
         let (mut scans, mut scanned) = (0, Duration::ZERO);
         for round in 1..=ROUNDS {
-            phase.store(WITHOUT_CONSOLE, Ordering::SeqCst);
+            phase.set(Phase::WithoutConsole);
             tokio::time::sleep(span / ROUNDS).await;
-            phase.store(IDLE, Ordering::SeqCst);
+            phase.set(Phase::Idle);
             while scanned < span * round / ROUNDS {
                 let console = seeded.console(Budget::Default).await;
                 console.lower_priority();
                 let began = Instant::now();
-                phase.store(DURING_SCAN, Ordering::SeqCst);
+                phase.set(Phase::DuringScan);
                 console.wait_until_live(Duration::from_secs(600)).await;
-                phase.store(IDLE, Ordering::SeqCst);
+                phase.set(Phase::Idle);
                 scanned += began.elapsed();
                 scans += 1;
             }
@@ -70,26 +72,26 @@ pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
         Latency { reads: of(false), writes: of(true) }
     };
     ScanImpact {
-        without_console: latency(WITHOUT_CONSOLE),
-        during_scan: latency(DURING_SCAN),
+        without_console: latency(Phase::WithoutConsole),
+        during_scan: latency(Phase::DuringScan),
         scan_duration: scan,
     }
 }
 
 struct Sample {
-    phase: u8,
+    phase: Phase,
     write: bool,
     took: Duration,
 }
 
 /// Ignores requests that span two phases.
-async fn measure_requests(client: &Client, stop: &CancellationToken, phase: &AtomicU8) -> Vec<Sample> {
+async fn measure_requests(client: &Client, stop: &CancellationToken, phase: &Cell<Phase>) -> Vec<Sample> {
     let mut ticks = interval(REQUEST_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut samples, mut write) = (Vec::new(), false);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
         write = !write;
-        let before = phase.load(Ordering::SeqCst);
+        let before = phase.get();
         let sent = Instant::now();
         if write {
             client.set_data(ZNODE, &[b'x'; 64], None).await.expect("a write");
@@ -97,7 +99,7 @@ async fn measure_requests(client: &Client, stop: &CancellationToken, phase: &Ato
             client.get_data(ZNODE).await.expect("a read");
         }
         let took = sent.elapsed();
-        if phase.load(Ordering::SeqCst) == before {
+        if phase.get() == before {
             samples.push(Sample { phase: before, write, took });
         }
     }

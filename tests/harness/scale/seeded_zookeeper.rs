@@ -13,8 +13,8 @@ use crate::{Console, Fixture, TIMEOUT};
 pub const ROOT: &str = "/tree";
 /// Writes in one transaction.
 const BATCH: usize = 1_000;
-/// Sessions, and transactions in flight for each.
-const WRITERS: (usize, usize) = (2, 3);
+const SESSIONS: usize = 2;
+const IN_FLIGHT_PER_SESSION: usize = 3;
 
 /// Directories below [`ROOT`], and the znodes in each.
 #[derive(Debug, Clone, Copy)]
@@ -105,21 +105,18 @@ impl SeededZooKeeper {
     /// Writes all leaves but the first `skipped` of each directory.
     async fn in_batches(&self, skipped: usize, write: impl AsyncFn(&Client, Vec<String>)) {
         let mut clients = Vec::new();
-        for _ in 0..WRITERS.0 {
+        for _ in 0..SESSIONS {
             clients.push(self.client().await);
         }
         let leaves = (0..self.size.directories).flat_map(|directory| {
             (skipped..self.size.znodes_each).map(move |number| TreeSize::leaf(directory, number))
         });
-        let mut leaves = leaves.peekable();
-        let mut batches = Vec::new();
-        while leaves.peek().is_some() {
-            batches.push(leaves.by_ref().take(BATCH).collect::<Vec<_>>());
-        }
         let (clients, write) = (&clients, &write);
-        stream::iter(batches.into_iter().enumerate())
+        stream::iter(leaves)
+            .chunks(BATCH)
+            .enumerate()
             .map(|(number, paths)| async move { write(&clients[number % clients.len()], paths).await })
-            .buffer_unordered(WRITERS.0 * WRITERS.1)
+            .buffer_unordered(SESSIONS * IN_FLIGHT_PER_SESSION)
             .for_each(async |()| {})
             .await;
     }

@@ -17,10 +17,11 @@ use crate::stream::StreamClient;
 use crate::zookeeper::{self, PERSISTENT};
 
 const ROOT: &str = "/rate";
-/// Sessions, and requests in flight for each.
-const WRITERS: (usize, usize) = (4, 24);
-/// Its data version shows how far the console lags behind. Written at this interval.
-const PROBE: (&str, Duration) = ("/rate-probe", Duration::from_millis(20));
+const SESSIONS: usize = 4;
+const IN_FLIGHT_PER_SESSION: usize = 24;
+/// Its data version shows how far the console lags behind.
+const PROBE: &str = "/rate-probe";
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Clone)]
 pub struct WriteRate {
@@ -36,13 +37,13 @@ pub struct WriteRate {
 
 pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteRate {
     let probe = seeded_zookeeper::client(connect).await;
-    zookeeper::put(&probe, PROBE.0, b"").await;
+    zookeeper::put(&probe, PROBE, b"").await;
     probe.mkdir(ROOT, &PERSISTENT).await.expect("the directory is made");
     let writers = connect_writers(connect).await;
     // Read at the end. Large enough for hours.
     let (update_sender, mut updates) = mpsc::channel(1 << 20);
     let mut stream = StreamClient::open(console).await;
-    let path = ZnodePath::parse(PROBE.0).expect("a path");
+    let path = ZnodePath::parse(PROBE).expect("a path");
     let id = stream.subscribe(View::Node { path }).await;
     let stream_task = tokio::spawn(async move {
         loop {
@@ -61,10 +62,10 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
     );
     let probing = async {
         let mut writes = Vec::new();
-        let mut ticks = interval(PROBE.1);
+        let mut ticks = interval(PROBE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-            let stat = probe.set_data(PROBE.0, b"x", None).await.expect("a write");
+            let stat = probe.set_data(PROBE, b"x", None).await.expect("a write");
             writes.push((stat.version, Instant::now()));
         }
         writes
@@ -129,7 +130,7 @@ pub async fn measure_without_console(connect: &str, span: Duration) -> f64 {
 
 async fn connect_writers(connect: &str) -> Vec<Client> {
     let mut writers = Vec::new();
-    for _ in 0..WRITERS.0 {
+    for _ in 0..SESSIONS {
         writers.push(seeded_zookeeper::client(connect).await);
     }
     writers
@@ -137,7 +138,7 @@ async fn connect_writers(connect: &str) -> Vec<Client> {
 
 /// Every created znode is deleted again.
 async fn write_until_stopped(client: &Client, writer: usize, stop: &CancellationToken, done: &AtomicU64) {
-    join_all((0..WRITERS.1).map(|lane| async move {
+    join_all((0..IN_FLIGHT_PER_SESSION).map(|lane| async move {
         let mut number = 0_u64;
         while !stop.is_cancelled() {
             let path = format!("{ROOT}/w{writer}-{lane:02}-{number:08}");
