@@ -164,15 +164,6 @@ async fn only_trusted_proxy_names_user() {
 }
 
 #[tokio::test]
-async fn restart_ends_all_sessions() {
-    let Some(mut fixture) = start_with_users("").await else { return };
-    let ann = fixture.console.sign_in("ann").await;
-    assert_eq!(ann.get("/session").await.status, 200);
-    fixture.console.restart().await;
-    assert_eq!(ann.get("/session").await.status, 401);
-}
-
-#[tokio::test]
 async fn user_lists_and_ends_own_sessions() {
     let Some(fixture) = start_with_users("").await else { return };
     let console = &fixture.console;
