@@ -2,6 +2,7 @@
 
 use fantoccini::key::Key;
 use harness::browser::{Browser, BrowserOptions};
+use harness::console::NO_ZOOKEEPER;
 use harness::idp::{Idp, TokenSignature};
 use harness::user::PASSWORD;
 use harness::{Console, zookeeper};
@@ -151,7 +152,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     let idp = Idp::start().await;
     let folder = tempfile::tempdir().unwrap();
     let toml = idp.console_config(folder.path()) + "roles = { admin = ['zk'] }\n";
-    let console = Console::start_with_config("127.0.0.1:1", &toml).await;
+    let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
     let base = console.url("");
 
     // A user without a role, a forged token, and an unknown state.

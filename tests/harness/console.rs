@@ -15,6 +15,8 @@ use crate::{ApiClient, HTTP, TIMEOUT, eventually};
 pub use process::{binary, run_command, run_command_with_env, run_with_config};
 
 pub const CLUSTER: &str = "test";
+/// An address without a server, for tests that need no znodes.
+pub const NO_ZOOKEEPER: &str = "127.0.0.1:1";
 
 /// Killed on drop; its data is removed. Dereferences to an [`ApiClient`] without credentials.
 #[derive(Debug)]

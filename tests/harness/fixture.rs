@@ -2,11 +2,10 @@
 
 use tokio::sync::OnceCell;
 use zookeeper_client::Client;
-use zooscope_protocol::Role;
 
 use crate::console::CLUSTER;
 use crate::proxy::Proxy;
-use crate::user::users_config;
+use crate::user::{USERS, users_config};
 use crate::zookeeper::{self, Options, PrivateZooKeeper, options};
 use crate::{Console, Peer, TIMEOUT};
 
@@ -44,16 +43,10 @@ impl Fixture {
         Some((Self { console, zookeeper }, proxy))
     }
 
-    /// With the users `vic` (viewer), `ann` (operator), `bob` (admin) and `eve` (operator, approver). The configuration
-    /// starts with `top`; `tables` follows the users, and `cluster` is part of the cluster's table.
+    /// The configuration consists of `top`, the [`USERS`], `tables`, and the cluster's table, which ends with `cluster`.
     pub async fn start_with_users(top: &str, tables: &str, cluster: &str) -> Option<Self> {
         let zookeeper = zookeeper::start(options()).await?;
-        let users = users_config(&[
-            ("vic", Role::Viewer, false),
-            ("ann", Role::Operator, false),
-            ("bob", Role::Admin, false),
-            ("eve", Role::Operator, true),
-        ]);
+        let users = users_config(&USERS);
         let connect = zookeeper.connect();
         let config = format!(
             "{top}{users}{tables}[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\n{cluster}"

@@ -1,5 +1,7 @@
 //! Users and tokens: their configuration, and signing in.
 
+use std::sync::LazyLock;
+
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use zooscope::auth::password::Phc;
@@ -7,16 +9,22 @@ use zooscope_protocol::{Role, Timestamp};
 
 use crate::{ApiClient, Reply};
 
-/// Of all users.
+/// Name, role, and whether the user is an approver.
+pub const USERS: [(&str, Role, bool); 4] = [
+    ("vic", Role::Viewer, false),
+    ("ann", Role::Operator, false),
+    ("bob", Role::Admin, false),
+    ("eve", Role::Operator, true),
+];
 pub const PASSWORD: &str = "correct horse battery";
 
 /// The `[auth]` table with these users, all with [`PASSWORD`]. The last field makes a user an approver.
 pub fn users_config(users: &[(&str, Role, bool)]) -> String {
-    let phc = Phc::hash(PASSWORD).expect("a hash");
+    static HASH: LazyLock<Phc> = LazyLock::new(|| Phc::hash(PASSWORD).expect("a hash"));
     let user = |(name, role, approver): &(&str, Role, bool)| {
         format!(
             "[[auth.user]]\nname = '{name}'\npassword = '{}'\nrole = '{role}'\napprover = {approver}\n",
-            phc.as_str()
+            HASH.as_str()
         )
     };
     format!("[auth]\nmode = 'static'\n{}", users.iter().map(user).collect::<String>())

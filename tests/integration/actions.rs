@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use harness::proxy::Proxy;
 use harness::{Console, Fixture, ObjectState, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
@@ -179,11 +178,10 @@ async fn requeued_curator_item_keeps_framing() {
 
 #[tokio::test]
 async fn lost_reply_is_resolved_by_marker() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let Some((fixture, proxy)) = Fixture::start_behind_proxy("").await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let client = fixture.client().await;
-    let proxy = Proxy::start(&fixture.zookeeper.connect()).await;
-    let console = Console::start_live(&proxy.connect()).await;
+    let console = &fixture.console;
     kazoo.create_client("q", "Queue", "/lost", json!({})).await;
     for round in 0..6_u64 {
         kazoo.put("q", &format!("item {round}")).await;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use harness::console::run_command;
+use harness::console::{NO_ZOOKEEPER, run_command};
 use harness::transaction_log::write_counts;
 use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, PrivateZooKeeper, create_sequential, options};
 use harness::{Console, Fixture, TIMEOUT, confirmation, encode_query, eventually};
@@ -302,7 +302,7 @@ async fn export_matches_audit_page() {
 
 #[tokio::test]
 async fn invalid_audit_filters_are_refused() {
-    let Some(fixture) = AuditFixture::start().await else { return };
+    let console = Console::start(NO_ZOOKEEPER).await;
     let long = "x".repeat(201);
     for wrong in [
         "/audit?hwo=ann",
@@ -322,14 +322,14 @@ async fn invalid_audit_filters_are_refused() {
         "/audit/export?format=xls",
         "/audit/export?format=csv&limit=5",
     ] {
-        let reply = fixture.console.get(wrong).await;
+        let reply = console.get(wrong).await;
         assert_eq!((reply.status, reply.problem().code), (400, RefusalCode::BadRequest), "{wrong}");
     }
-    let path = fixture.console.get("/audit?path=relative").await;
+    let path = console.get("/audit?path=relative").await;
     assert_eq!((path.status, path.problem().code), (400, RefusalCode::BadPath));
     let all = "/audit?who=a&kind=release,requeue&cluster=test&path=/app&outcome=done&from=2026-01-01T00:00:00Z\
                &to=2099-01-01T00:00:00Z&q=x&each=action&limit=5&after=9";
-    assert_eq!(fixture.console.get_json::<AuditPage>(all).await, AuditPage { items: Vec::new(), next: None });
+    assert_eq!(console.get_json::<AuditPage>(all).await, AuditPage { items: Vec::new(), next: None });
 }
 
 #[tokio::test]

@@ -2,22 +2,25 @@
 
 use std::time::Duration;
 
-use harness::user::{PASSWORD, session_cookie, token_config, users_config};
+use harness::console::NO_ZOOKEEPER;
+use harness::user::{PASSWORD, USERS, session_cookie, token_config, users_config};
 use harness::{Console, Fixture};
 use serde_json::json;
 use zooscope_protocol::api::{LoginMethod, SignInSession, UserBody};
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{AuthMode, RefusalCode, Role, View};
 
-/// Has the users `vic` (viewer), `ann` (operator), `bob` (admin) and `eve` (operator, approver).
 pub(crate) async fn start_with_users(config: &str) -> Option<Fixture> {
     Fixture::start_with_users("", config, "").await
 }
 
+pub(crate) async fn start_without_zookeeper(config: &str) -> Console {
+    Console::start_with_config(NO_ZOOKEEPER, &(users_config(&USERS) + config)).await
+}
+
 #[tokio::test]
 async fn sign_out_ends_session_and_stream() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let console = &fixture.console;
+    let console = start_without_zookeeper("").await;
     let offer: LoginMethod = console.get_json("/login").await;
     assert_eq!((offer.mode, offer.start), (AuthMode::Static, None));
     assert_eq!(console.get("/session").await.problem().code, RefusalCode::NotSignedIn);
@@ -63,8 +66,8 @@ async fn sign_out_ends_session_and_stream() {
 
 #[tokio::test]
 async fn step_up_replaces_session() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let ann = fixture.console.sign_in("ann").await;
+    let console = start_without_zookeeper("").await;
+    let ann = console.sign_in("ann").await;
     let wrong = ann.post("/session/step-up", &json!({"password": "wrong"})).await;
     assert_eq!((wrong.status, wrong.problem().code), (401, RefusalCode::BadLogin));
     let proved = ann.post("/session/step-up", &json!({"password": PASSWORD})).await;
@@ -72,14 +75,13 @@ async fn step_up_replaces_session() {
     let new_cookie = session_cookie(&proved).unwrap();
     assert_ne!(new_cookie, ann.cookie());
     assert_eq!(ann.get("/session").await.status, 401, "the old session id is invalid");
-    let session: UserBody = fixture.console.with_cookie(new_cookie).get_json("/session").await;
+    let session: UserBody = console.with_cookie(new_cookie).get_json("/session").await;
     assert!(session.proved_ms.unwrap() < 5_000 && session.subject == "local:ann");
 }
 
 #[tokio::test]
 async fn failed_sign_ins_are_throttled_alike_for_all_names() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let console = &fixture.console;
+    let console = start_without_zookeeper("").await;
     let mut answers = Vec::new();
     for name in ["vic", "nobody"] {
         let mut statuses = Vec::new();
@@ -105,8 +107,7 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
 #[tokio::test]
 async fn token_with_cookie_is_refused() {
     let token = "zst-0123456789abcdef0123456789abcdef";
-    let Some(fixture) = start_with_users(&token_config(token)).await else { return };
-    let console = &fixture.console;
+    let console = start_without_zookeeper(&token_config(token)).await;
     let bearer = format!("Bearer {token}");
     let ci = console.with_headers(&[("authorization", &bearer)]);
     let session: UserBody = ci.get_json("/session").await;
@@ -139,8 +140,7 @@ async fn only_trusted_proxy_names_user() {
          secret_file = '{}'\nroles = {{ operator = ['sre'] }}\napprovers = ['sre']\n",
         secret.display()
     );
-    // Needs no ZooKeeper.
-    let console = Console::start_with_config("127.0.0.1:1", &toml).await;
+    let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
     let secret = ("x-proxy-secret", "0123456789abcdef");
     let (user, groups) = (("x-forwarded-user", "ann"), ("x-forwarded-groups", "staff, sre"));
     let ann = console.with_headers(&[secret, user, groups, ("x-forwarded-for", "203.0.113.7")]);
@@ -165,8 +165,7 @@ async fn only_trusted_proxy_names_user() {
 
 #[tokio::test]
 async fn user_lists_and_ends_own_sessions() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let console = &fixture.console;
+    let console = start_without_zookeeper("").await;
     let [current, lost, third] = console.sign_in_each(["ann", "ann", "ann"]).await;
     let bob = console.sign_in("bob").await;
     let own: Vec<SignInSession> = current.get_json("/sign-ins").await;
@@ -214,9 +213,9 @@ async fn user_lists_and_ends_own_sessions() {
 #[tokio::test]
 async fn user_idle_timeout_overrides_default() {
     let display = users_config(&[("wall", Role::Viewer, false)]).replace("[auth]\nmode = 'static'\n", "");
-    let Some(fixture) = start_with_users(&format!("{display}idle = '7h'\n")).await else { return };
+    let console = start_without_zookeeper(&format!("{display}idle = '7h'\n")).await;
     let left = async |who: &str| {
-        let user = fixture.console.sign_in(who).await;
+        let user = console.sign_in(who).await;
         user.get_json::<Vec<SignInSession>>("/sign-ins").await[0].left_ms / 60_000
     };
     assert!((6 * 60..7 * 60).contains(&left("wall").await));

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use harness::proxy::Proxy;
-use harness::{Console, Fixture, Peer, TIMEOUT, confirmation, eventually, zookeeper};
+use harness::{Fixture, Peer, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope_protocol::bulk::{
@@ -201,9 +200,8 @@ async fn requeues_beside_consumers_lose_no_items() {
 
 #[tokio::test]
 async fn unknown_outcome_ends_bulk() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let proxy = Proxy::start(&fixture.zookeeper.connect()).await;
-    let console = Console::start_live(&proxy.connect()).await;
+    let Some((fixture, proxy)) = Fixture::start_behind_proxy("").await else { return };
+    let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/unknown/queue", "item", 130).await;
     console.wait_for_items("/unknown/queue", 130).await;

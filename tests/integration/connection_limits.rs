@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
+use harness::console::NO_ZOOKEEPER;
+use harness::{Console, TIMEOUT, eventually, zookeeper};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -35,10 +36,7 @@ async fn median_request_time(socket: &mut TcpStream) -> Duration {
 
 #[tokio::test]
 async fn excess_connections_are_refused() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let toml = "[limits]\nsockets = 100\n";
-    let console = Console::start_with_config(&fixture.zookeeper.connect(), toml).await;
-    console.wait_until_live(TIMEOUT).await;
+    let console = Console::start_with_config(NO_ZOOKEEPER, "[limits]\nsockets = 100\n").await;
     let mut healthy = TcpStream::connect(console.address()).await.unwrap();
     let usual = median_request_time(&mut healthy).await;
     let before = console.resident_kib();
@@ -101,10 +99,10 @@ async fn send_without_reading(console: &Console) -> TcpStream {
 
 #[tokio::test]
 async fn client_that_stops_reading_is_disconnected() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let client = fixture.client().await;
+    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let client = zookeeper::client(&server.connect()).await;
     zookeeper::put(&client, "/large", &vec![b'x'; 900_000]).await;
-    let console = Console::start_with_config(&fixture.zookeeper.connect(), "[limits]\nsockets = 10\n").await;
+    let console = Console::start_with_config(&server.connect(), "[limits]\nsockets = 10\n").await;
     console.wait_until_live(TIMEOUT).await;
     let mut slow = send_without_reading(&console).await;
     let mut stalled = Vec::new();

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use harness::console::{run_command, run_command_with_env};
+use harness::console::{NO_ZOOKEEPER, run_command, run_command_with_env};
 use harness::service::{Service, unused_port};
 use harness::user::users_config;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender};
@@ -104,7 +104,7 @@ async fn bad_input_ends_with_code_2_and_one_line() {
 
 #[tokio::test]
 async fn newer_data_folder_is_refused() {
-    let mut console = Console::start("127.0.0.1:1").await;
+    let mut console = Console::start(NO_ZOOKEEPER).await;
     console.kill();
     let folder = console.data_dir();
     let format: u32 = std::fs::read_to_string(folder.join("format")).unwrap().trim().parse().unwrap();
@@ -142,7 +142,7 @@ async fn ops_listener_hides_paths_and_reports_shutdown() {
 #[tokio::test]
 async fn restart_keeps_only_valid_sessions() {
     let config = users_config(&[("ann", Role::Operator, false), ("bob", Role::Admin, false)]);
-    let mut console = Console::start_with_config("127.0.0.1:1", &config).await;
+    let mut console = Console::start_with_config(NO_ZOOKEEPER, &config).await;
     let [ann, bob] = console.sign_in_each(["ann", "bob"]).await;
     let status = async |user: &ApiClient| user.get("/session").await.status;
     terminate(&console);

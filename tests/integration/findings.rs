@@ -15,21 +15,13 @@ const THRESHOLDS: &str = "[thresholds]\ntaken_s = 2\nreturns = 3\n";
 
 #[tokio::test]
 async fn lock_finding_follows_configured_threshold() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let connect = fixture.zookeeper.connect();
-    let Some(peer) = fixture.kazoo().await else { return };
-    let thresholds = "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 3600, 3600]\n";
-    let strict = Console::start_with_config(&connect, thresholds).await;
-    let thresholds = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
-    let patient = Console::start_with_config(&connect, thresholds).await;
-    for console in [&strict, &patient] {
-        console.wait_until_live(TIMEOUT).await;
-    }
-    for client in ["holder", "waiter"] {
-        peer.create_client(client, "Lock", "/reports/nightly", json!({})).await;
-    }
-    let observer = fixture.client().await;
-    peer.queue_up(&observer, "/reports/nightly", &["holder", "waiter"]).await;
+    let low = "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 3600, 3600]\n";
+    let high = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
+    let Some(fixture) = Fixture::start_with(options(), low).await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let lenient = Console::start_with_config(&fixture.zookeeper.connect(), high).await;
+    lenient.wait_until_live(TIMEOUT).await;
+    kazoo.queue_for_lock(&fixture.client().await, "/reports/nightly", &["holder", "waiter"]).await;
 
     let reported = async |console: &Console| -> Vec<(String, Severity)> {
         let list: FindingList = console.get_json("/clusters/test/findings").await;
@@ -38,13 +30,13 @@ async fn lock_finding_follows_configured_threshold() {
         list.rows.into_iter().filter(|one| here(&one.about)).map(|one| (one.code, one.severity)).collect()
     };
     eventually("both findings exist", TIMEOUT, async || {
-        let reported = reported(&strict).await;
+        let reported = reported(&fixture.console).await;
         let expected = [("held_long", Severity::Warn), ("waiting_long", Severity::Info)];
         let all = expected.iter().all(|(code, severity)| reported.contains(&((*code).to_owned(), *severity)));
         if all { Ok(()) } else { Err(reported) }
     })
     .await;
-    assert_eq!(reported(&patient).await, [], "other thresholds create no findings");
+    assert_eq!(reported(&lenient).await, [], "other thresholds create no findings");
 }
 
 #[tokio::test]

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use harness::console::{run_command, run_with_config, serve_arguments};
+use harness::console::{NO_ZOOKEEPER, run_command, run_with_config, serve_arguments};
 use harness::tls_server::CertificateAuthority;
 use harness::user::{PASSWORD, users_config};
-use harness::{Console, Fixture, HTTP, TIMEOUT, eventually, write_private_file};
+use harness::{Console, HTTP, TIMEOUT, eventually, write_private_file};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -13,7 +13,7 @@ use tokio_tungstenite::tungstenite::Message;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{RefusalCode, Role, View};
 
-use crate::auth::start_with_users;
+use crate::auth::{start_with_users, start_without_zookeeper};
 use crate::connection_limits::read_until_closed;
 
 fn tls_config(authority: &CertificateAuthority) -> String {
@@ -165,8 +165,7 @@ async fn every_response_has_security_headers() {
 
 #[tokio::test]
 async fn slow_or_long_headers_do_not_block_others() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let console = &fixture.console;
+    let console = Console::start(NO_ZOOKEEPER).await;
     let mut slow = Vec::new();
     for _ in 0..200 {
         let mut socket = TcpStream::connect(console.address()).await.unwrap();
@@ -240,20 +239,20 @@ async fn sign_in_flood_uses_bounded_memory() {
 
 #[tokio::test]
 async fn oversized_frame_closes_stream() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let console = Console::start(NO_ZOOKEEPER).await;
     for codec in Codec::ALL {
-        let mut stream = fixture.console.stream(codec).await;
+        let mut stream = console.stream(codec).await;
         stream.send_raw(Message::Text(" ".repeat(Codec::MAX_CLIENT_BYTES + 1).into())).await;
         let (_, code) = stream.wait_until_closed(Duration::from_secs(5)).await;
         assert!(code.is_none_or(|code| code == 1009), "{code:?}");
     }
     // Compression is not accepted, because a small frame could become a large one.
-    let mut socket = TcpStream::connect(fixture.console.address()).await.unwrap();
+    let mut socket = TcpStream::connect(console.address()).await.unwrap();
     let request = format!(
         "GET /api/v1/clusters/test/stream HTTP/1.1\r\nHost: {0}\r\nOrigin: http://{0}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Protocol: zooscope.v1.json\r\n\
          Sec-WebSocket-Extensions: permessage-deflate; client_max_window_bits\r\n\r\n",
-        fixture.console.address()
+        console.address()
     );
     socket.write_all(request.as_bytes()).await.unwrap();
     let mut answer = vec![0; 4_096];
@@ -264,8 +263,8 @@ async fn oversized_frame_closes_stream() {
 
 #[tokio::test]
 async fn streams_per_user_are_limited() {
-    let Some(fixture) = start_with_users("[limits]\nstreams_per_person = 2\n").await else { return };
-    let ann = fixture.console.sign_in("ann").await;
+    let console = start_without_zookeeper("[limits]\nstreams_per_person = 2\n").await;
+    let ann = console.sign_in("ann").await;
     let (mut first, mut second) = (ann.stream(Codec::Json).await, ann.stream(Codec::Json).await);
     // A stream counts once its first frame has been sent.
     for stream in [&mut first, &mut second] {
@@ -275,7 +274,7 @@ async fn streams_per_user_are_limited() {
     assert!(reason.unwrap().contains("too many"));
     first.load(View::Status).await;
     drop(first);
-    let bob = fixture.console.sign_in("bob").await;
+    let bob = console.sign_in("bob").await;
     let mut other = bob.stream(Codec::Json).await;
     other.load(View::Overview).await;
     let mut again = eventually("a closed stream makes room", TIMEOUT, async || {

@@ -99,9 +99,9 @@ async fn mirror_of_100k_znodes_is_live_within_3_seconds() {
 
 #[tokio::test]
 async fn directory_of_100k_children_is_mirrored() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let connect = fixture.zookeeper.connect();
-    let client = fixture.client().await;
+    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let connect = server.connect();
+    let client = zookeeper::client(&server.connect()).await;
     let prefix = "a-child-with-a-name-as-long-as-that-of-a-lock-contender-";
     zookeeper::create_children(&client, "/huge", prefix, 100_000, b"").await;
     let console = Console::start_live(&connect).await;
@@ -185,9 +185,9 @@ async fn unreadable_znodes_are_marked() {
 
 #[tokio::test]
 async fn chroot_paths_are_relative() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let connect = fixture.zookeeper.connect();
-    let client = fixture.client().await;
+    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let connect = server.connect();
+    let client = zookeeper::client(&server.connect()).await;
     zookeeper::put(&client, "/team/app/locks", b"").await;
     let console = Console::start_live(&format!("{connect}/team")).await;
     assert_eq!(console.children("/").await[0].name, "app");

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use harness::console::NO_ZOOKEEPER;
 use harness::idp::{AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, Idp, TokenSignature};
 use harness::{Console, Reply};
 use serde_json::{Value, json};
@@ -25,13 +26,12 @@ struct OidcFixture {
 }
 
 impl OidcFixture {
-    /// Needs no ZooKeeper.
     async fn start() -> Self {
         let idp = Idp::start().await;
         let folder = tempfile::tempdir().unwrap();
         let roles = "roles = { admin = ['zk'], viewer = ['staff', 'user:sub-7'] }\napprovers = ['zk']\n";
         let toml = idp.console_config(folder.path()) + roles;
-        let console = Console::start_with_config("127.0.0.1:1", &toml).await;
+        let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
         Self { idp, console, _folder: folder }
     }
 

@@ -106,10 +106,10 @@ async fn kill_under_load(fixture: &mut Fixture) {
 
 #[tokio::test]
 async fn new_session_streams_only_differences() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let client = fixture.client().await;
+    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let client = zookeeper::client(&server.connect()).await;
     zookeeper::create_children(&client, "/kept", "n", 500, b"x").await;
-    let proxy = Proxy::start(&fixture.zookeeper.connect()).await;
+    let proxy = Proxy::start(&server.connect()).await;
     let connect = proxy.connect();
     let config = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\nsession_timeout_ms = 2000\n");
     let console = Console::start_configured(&config).await;
@@ -144,10 +144,9 @@ async fn new_session_streams_only_differences() {
 
 #[tokio::test]
 async fn flapping_connection_loses_no_changes() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let Some((fixture, proxy)) = Fixture::start_behind_proxy("").await else { return };
     let client = fixture.client().await;
-    let proxy = Proxy::start(&fixture.zookeeper.connect()).await;
-    let console = Console::start_live(&proxy.connect()).await;
+    let console = &fixture.console;
     for n in 0..10 {
         zookeeper::put(&client, &format!("/flap/n{n}"), b"").await;
         proxy.reset();
@@ -155,8 +154,8 @@ async fn flapping_connection_loses_no_changes() {
         client.delete(&format!("/flap/n{n}"), None).await.unwrap();
         tokio::time::sleep(Duration::from_millis(150)).await;
     }
-    assert_matches_tree(&console, &client, "/flap", Duration::from_secs(10)).await;
-    wait_for_status(&console, Duration::from_secs(5), |status| status == ClusterStatus::Live).await;
+    assert_matches_tree(console, &client, "/flap", Duration::from_secs(10)).await;
+    wait_for_status(console, Duration::from_secs(5), |status| status == ClusterStatus::Live).await;
 }
 
 #[tokio::test]
@@ -173,9 +172,9 @@ async fn unresponsive_server_makes_mirror_stale() {
 
 #[tokio::test]
 async fn invalid_reply_length_ends_session() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let connect = fixture.zookeeper.connect();
-    let client = fixture.client().await;
+    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let connect = server.connect();
+    let client = zookeeper::client(&server.connect()).await;
     zookeeper::create_children(&client, "/sound", "n", 500, b"x").await;
     let proxy = Proxy::start(&connect).await;
     let console = Console::start_live(&proxy.connect()).await;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use harness::console::NO_ZOOKEEPER;
 use harness::idp::{AuthorizationRequest, CLIENT_SECRET, Idp, TokenSignature};
 use harness::reverse_proxy::{example, start_nginx};
 use harness::service::{Service, unused_port};
@@ -28,7 +29,7 @@ struct Site {
 
 impl Site {
     async fn start(config: &str) -> Self {
-        let console = Console::start_with_config("127.0.0.1:1", config).await;
+        let console = Console::start_with_config(NO_ZOOKEEPER, config).await;
         let (authority, port) = (CertificateAuthority::generate(), unused_port());
         let (files, origin) = (authority.issue_certificate(HOST), format!("https://{HOST}:{port}"));
         let replacements = vec![

@@ -7,7 +7,7 @@ use harness::user::{PASSWORD, hex_sha256, session_cookie, token_config};
 use harness::{TIMEOUT, eventually};
 use serde_json::{Value, json};
 
-use crate::auth::start_with_users;
+use crate::auth::{start_with_users, start_without_zookeeper};
 use crate::queue_fixture::{create_items, dead_letter_action};
 
 #[tokio::test]
@@ -110,20 +110,20 @@ async fn secrets_never_leak_even_after_panic() {
 
 #[tokio::test]
 async fn restart_keeps_sign_in_throttle() {
-    let Some(mut fixture) = start_with_users("").await else { return };
+    let mut console = start_without_zookeeper("").await;
     // Five attempts are free, then the delays are 5, 10 and 20 seconds. The last one outlasts the restart.
     for pause in [0, 0, 0, 0, 6, 11, 0] {
-        assert_eq!(fixture.console.try_sign_in("ann", "wrong").await.unwrap_err().status, 401);
+        assert_eq!(console.try_sign_in("ann", "wrong").await.unwrap_err().status, 401);
         tokio::time::sleep(Duration::from_secs(pause)).await;
     }
-    assert_eq!(fixture.console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
-    let file = fixture.console.data_dir().join("throttle.json");
+    assert_eq!(console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
+    let file = console.data_dir().join("throttle.json");
     eventually("the throttle is saved", TIMEOUT, async || {
         let kept = std::fs::read_to_string(&file).unwrap_or_default();
         if kept.contains("[\"ann\",7,") { Ok(()) } else { Err(kept) }
     })
     .await;
-    fixture.console.restart().await;
-    assert_eq!(fixture.console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
-    fixture.console.sign_in("bob").await;
+    console.restart().await;
+    assert_eq!(console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
+    console.sign_in("bob").await;
 }

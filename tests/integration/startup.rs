@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use harness::console::{run_command, run_command_with_env, run_with_config};
+use harness::console::{NO_ZOOKEEPER, run_command, run_command_with_env, run_with_config};
 use harness::requirements::is_root;
 use harness::zookeeper::{self, Options, options};
 use harness::{Console, HTTP, TIMEOUT, eventually};
@@ -56,7 +56,7 @@ async fn read_only_variable_accepts_common_booleans() {
 
 #[tokio::test]
 async fn second_console_on_data_folder_is_refused() {
-    let mut console = Console::start("127.0.0.1:1").await;
+    let mut console = Console::start(NO_ZOOKEEPER).await;
     let folder = console.data_dir();
     let folder = folder.to_str().unwrap();
     let second = ["serve", "--zookeeper", "a=127.0.0.1:1", "--listen", "127.0.0.1:0", "--data-dir", folder];
@@ -71,7 +71,7 @@ async fn second_console_on_data_folder_is_refused() {
 
 #[tokio::test]
 async fn freeze_applies_on_full_disk() {
-    let console = Console::start("127.0.0.1:1").await;
+    let console = Console::start(NO_ZOOKEEPER).await;
     console.limit_file_size(Some(1));
     let reply = console.post("/freeze", &json!({"on": true, "reason": "an incident"})).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
