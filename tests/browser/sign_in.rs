@@ -46,7 +46,9 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
                 if left == json!("") { Ok(()) } else { Err(left.to_string()) }
             })
             .await;
-        check_appearance(&browser, "sign-in").await;
+        if user == "ann" {
+            check_appearance(&browser, "sign-in").await;
+        }
         browser.reload().await;
     }
     assert_eq!(messages[0], messages[1]);

@@ -12,7 +12,7 @@ use zooscope_protocol::ZnodePath;
 
 use crate::FIXTURE;
 use crate::helpers::{
-    EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, plan_text, row_selector,
+    EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, open_as, open_screen, plan_text, row_selector,
     start_with_users,
 };
 
@@ -123,13 +123,13 @@ async fn untrusted_text_is_harmless_on_every_screen() {
     let seen = scroll_through(&browser, "the tree").await;
     assert!(seen > names.len(), "{seen} of {} rows were checked", names.len());
 
-    for place in 0..untrusted_strings().len() {
+    for (place, text) in untrusted_strings().iter().enumerate() {
         let path = format!("/hostile/data/n{place:03}");
         navigate(&browser, &format!("/c/test/tree?path={}", encode_query(&path))).await;
         let name = format!("n{place:03}");
         browser.wait_for_text(".crumbs", &name).await;
         browser.wait_for_text("[data-testid=node-panel]", "Access").await;
-        assert_harmless(&browser, &format!("{path}: {:?}", untrusted_strings()[place])).await;
+        assert_harmless(&browser, &format!("{path}: {text:?}")).await;
     }
     for name in &names {
         let path = encode_query(&format!("/hostile/tree/{name}"));
@@ -138,9 +138,7 @@ async fn untrusted_text_is_harmless_on_every_screen() {
         assert_harmless(&browser, &format!("the znode {name:?}")).await;
     }
     for (place, name) in names.iter().enumerate() {
-        let path = encode_query(&format!("/hostile/locks/{name}"));
-        navigate(&browser, &format!("/c/test/lock?path={path}")).await;
-        browser.find(&format!("[data-testid=holder][data-path*='{place:032x}__lock__']")).await;
+        open_lock(&browser, place, name).await;
         assert_harmless(&browser, &format!("the lock {name:?}")).await;
     }
     let screens = "locks overview events sessions waits findings queues recipes approvals audit";
@@ -153,6 +151,12 @@ async fn untrusted_text_is_harmless_on_every_screen() {
     check_dialogs(&browser, &fixture, &names).await;
     check_prototype_names(&browser).await;
     browser.close().await;
+}
+
+async fn open_lock(browser: &Browser, place: usize, name: &str) {
+    let path = encode_query(&format!("/hostile/locks/{name}"));
+    navigate(browser, &format!("/c/test/lock?path={path}")).await;
+    browser.find(&format!("[data-testid=holder][data-path*='{place:032x}__lock__']")).await;
 }
 
 async fn expand(browser: &Browser, path: &str) {
@@ -180,13 +184,14 @@ async fn write_untrusted_reasons(console: &Console) {
 async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
     let bob = fixture.console.sign_in("bob").await;
     assert_eq!(bob.post("/freeze", &json!({"on": false, "reason": "go on"})).await.status, 200);
-    for name in names.iter().step_by(7) {
-        let path = encode_query(&format!("/hostile/locks/{name}"));
-        open_screen(browser, &fixture.console, &format!("lock?path={path}")).await;
+    open_screen(browser, &fixture.console, "locks").await;
+    for (place, name) in names.iter().enumerate().step_by(7) {
+        open_lock(browser, place, name).await;
         browser.click_selector(RELEASE_BUTTON).await;
         plan_text(browser).await;
         browser.fill("plan-reason", "<b data-evil>x</b>").await;
         assert_harmless(browser, &format!("the plan for {name:?}")).await;
+        close_plan(browser).await;
     }
     // The user agent, in the user's list of sessions.
     let other = fixture.console.request("POST", "/login").headers(fixture.console.site_headers());

@@ -60,10 +60,12 @@ async fn url_restores_its_screen() {
         browser.open(&address).await;
         let first = stable_screen_state(&browser, expected).await;
         let place = browser.location().await;
-        // A new page, then a reload.
-        browser.open("about:blank").await;
-        browser.open(&fixture.console.url(&place)).await;
-        assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
+        // If the page has rewritten its URL, the new one must work too.
+        if fixture.console.url(&place) != address {
+            browser.open("about:blank").await;
+            browser.open(&fixture.console.url(&place)).await;
+            assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
+        }
         browser.reload().await;
         assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
         assert_eq!(browser.location().await, place, "the address stays");

@@ -212,7 +212,6 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     .await;
     let events = vic.get("/clusters/test/events").await;
     assert!(events.text.contains("/open/later") && find_leak(&events.text).is_none(), "{}", events.text);
-    tokio::time::sleep(Duration::from_millis(300)).await;
 
     let target = json!({"type": "release", "path": "/hidden/lock/x", "czxid": "1", "version": 0});
     let ann = console.sign_in("ann").await;

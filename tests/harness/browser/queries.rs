@@ -128,9 +128,11 @@ impl Browser {
 
     /// The problems that axe-core finds, one line for each element. Empty if axe-core is not installed.
     pub async fn accessibility_problems(&self) -> Vec<String> {
-        let Some(axe) = or_skip(axe_core()) else { return Vec::new() };
-        let found = self.script(&format!("{axe}\n{RUN_AXE}")).await;
-        found.as_array().into_iter().flatten().filter_map(|line| Some(line.as_str()?.to_owned())).collect()
+        if self.script("return !window.axe").await == true {
+            let Some(axe) = or_skip(axe_core()) else { return Vec::new() };
+            self.script(&axe).await;
+        }
+        self.script_as(RUN_AXE).await
     }
 
     pub async fn reload(&self) {
