@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use zooscope_demo::child::Child;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(25);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long the console may take to show a change.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
@@ -18,15 +19,16 @@ pub async fn eventually<T, R: Debug>(
     limit: Duration,
     mut check: impl AsyncFnMut() -> Result<T, R>,
 ) -> T {
-    let end = Instant::now() + limit;
+    let start = Instant::now();
     loop {
         match check().await {
-            Ok(found) => return found,
-            Err(found) => {
-                assert!(Instant::now() < end, "not within {limit:?}: {what}; the last look found {found:?}");
+            Ok(value) => return value,
+            Err(last) => {
+                assert!(start.elapsed() < limit, "not within {limit:?}: {what}; last value: {last:?}");
             }
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        // Long waits poll less often. This adds at most 2 % to a measured time.
+        tokio::time::sleep((start.elapsed() / 50).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)).await;
     }
 }
 

@@ -111,13 +111,14 @@ async fn client_that_stops_reading_is_disconnected() {
     }
     assert!(try_request(&console).await.is_err(), "the stalled clients use all connections");
     let mut received = Vec::new();
-    eventually("the stalled clients are disconnected", Duration::from_secs(60), async || {
+    let start = Instant::now();
+    while try_request(&console).await.is_err() {
+        assert!(start.elapsed() < Duration::from_secs(60), "the stalled clients are still connected");
         let mut part = [0; 4_096];
         let length = slow.read(&mut part).await.unwrap();
         received.extend_from_slice(&part[..length]);
-        try_request(&console).await
-    })
-    .await;
+        tokio::time::sleep(Duration::from_millis(25)).await;
+    }
     slow.read_to_end(&mut received).await.expect("a slow client stays connected");
     let responses = received.windows(15).filter(|text| text == b"HTTP/1.1 200 OK").count();
     assert_eq!(responses, UNREAD_REQUESTS);
