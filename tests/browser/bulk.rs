@@ -1,11 +1,8 @@
 //! Actions on many items.
 
-use std::time::Duration;
-
 use harness::browser::Browser;
-use harness::{confirmation, eventually, zookeeper};
+use harness::{Fixture, confirmation, zookeeper};
 use serde_json::json;
-use zooscope_protocol::bulk::BulkRequest;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
@@ -90,27 +87,23 @@ async fn marked_items_are_dead_lettered_and_replayed() {
 
 #[tokio::test]
 async fn running_bulk_is_shown_after_page_reload() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let observer = fixture.client().await;
-    let queue = "/bulk/long";
-    zookeeper::create_children(&observer, queue, "entry-100-0000", 8_000, b"a letter").await;
-    let request: BulkRequest =
-        serde_json::from_value(json!({"action": {"type": "requeue"}, "select": {"queue": queue}})).unwrap();
-    let plan = eventually("all items are in the plan", Duration::from_secs(30), async || {
-        match fixture.console.plan_bulk(&request).await {
-            Ok(plan) if plan.count == 8_000 => Ok(plan),
-            other => Err(other.map(|plan| plan.count)),
-        }
-    })
-    .await;
-    // The action must still be running when the page opens.
+    // Not shared, because the failpoint and the toast would affect other tests.
+    let Some(fixture) = Fixture::start().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let execute = confirmation(&plan.confirm.expected, "found-again");
-    fixture.console.start_bulk(&plan.digest, &execute).await.unwrap();
-    open_screen(&browser, &fixture.console, "queues").await;
+    let (console, queue) = (&fixture.console, "/bulk/long");
+    zookeeper::create_children(&fixture.client().await, queue, "entry-100-0000", 200, b"a letter").await;
+    console.wait_for_items(queue, 200).await;
+    let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
+    let plan = console.plan_bulk(&request).await.unwrap();
+    console.arm_failpoint("batch", 1);
+    console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, "reload")).await.unwrap();
+    console.wait_for_failpoint().await;
+    open_screen(&browser, console, "queues").await;
     browser.click("toast-lead").await;
     browser.wait_for_attribute(PROGRESS, "data-state", "running").await;
     browser.click("bulk-stop").await;
+    browser.wait_for_text(PROGRESS, "Stopping").await;
+    console.disarm_failpoint();
     browser.wait_for_attribute(PROGRESS, "data-state", "stopped").await;
     browser.close().await;
 }

@@ -1,10 +1,8 @@
 //! Lost connections are shown, and actions are disabled meanwhile.
 
-use std::time::Duration;
-
-use harness::Console;
 use harness::browser::Browser;
 use harness::proxy::Proxy;
+use harness::{Console, TIMEOUT};
 
 use crate::FIXTURE;
 use crate::helpers::{
@@ -22,7 +20,7 @@ async fn lost_connection_is_shown_and_recovers() {
     let observer = fixture.client().await;
     let proxy = Proxy::start(&connect).await;
     let mut console = Console::start(&proxy.connect()).await;
-    console.wait_until_live(Duration::from_secs(20)).await;
+    console.wait_until_live(TIMEOUT).await;
     let session = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await.remove(0);
     open_screen(&browser, &console, "locks?q=/connection/").await;
     let button = format!("{} [data-testid=release-button]", row_selector("lock", LOCK));

@@ -2,6 +2,7 @@
 
 use harness::browser::Browser;
 use harness::{TIMEOUT, eventually, zookeeper};
+use serde_json::json;
 use zookeeper_client::Client;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::{Action, Bytes};
@@ -75,8 +76,8 @@ async fn unsaved_text_is_not_lost() {
     client.create("/unsaved/one/child", b"", &zookeeper::PERSISTENT).await.unwrap();
     browser.script("window.confirm = () => { window.asked = true; return false }").await;
     browser.click_selector(&row_selector("tree", "/unsaved/two")).await;
+    browser.wait_for_script("return window.asked", json!(true)).await;
     short_pause().await;
-    assert_eq!(browser.script("return window.asked").await, true);
     let text = browser.script(&format!("return document.querySelector({TEXT:?}).value")).await;
     assert_eq!(text, "my text");
 

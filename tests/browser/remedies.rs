@@ -5,7 +5,7 @@ use std::time::Duration;
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential};
-use harness::{Fixture, ObjectState, eventually};
+use harness::{Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::json;
 use tokio::sync::OnceCell;
 
@@ -149,7 +149,7 @@ async fn stuck_lock_is_cured_from_its_finding() {
     let members = zookeeper::wait_for_children(&reader, lock, 2).await;
     let writer = members.iter().find(|name| name.contains("__lock__")).unwrap();
     let (_, _, watcher) = reader.get_and_watch_data(&format!("{lock}/{writer}")).await.unwrap();
-    eventually("a cure is offered", Duration::from_secs(20), async || {
+    eventually("a cure is offered", TIMEOUT, async || {
         let cures = fixture.console.lock(lock).await.and_then(|lock| lock.cures).unwrap_or_default();
         if cures.is_empty() { Err(()) } else { Ok(()) }
     })

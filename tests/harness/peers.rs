@@ -33,6 +33,7 @@ use tokio::sync::oneshot;
 use zookeeper_client::Client;
 use zooscope_demo::child::Child;
 
+use crate::TIMEOUT;
 use crate::requirements::{MissingRequirement, find_program, or_skip, package_file};
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -196,7 +197,7 @@ impl Peer {
 
     pub async fn wait_for_state(&self, object: &str, state: ObjectState) -> Object {
         let what = format!("{} {object} is {state:?}", self.library);
-        crate::eventually(&what, Duration::from_secs(10), async || {
+        crate::eventually(&what, TIMEOUT, async || {
             let report = self.report().await;
             match report.get(object) {
                 Some(found) if found.state == state => Ok(found.clone()),

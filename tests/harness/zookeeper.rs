@@ -9,9 +9,11 @@ use futures::stream;
 use zookeeper_client::{
     Acls, Client, CreateMode, CreateOptions, Error as ZooKeeperError, MultiReadResult, Stat,
 };
-pub use zooscope_demo::zookeeper::{Error, Options, PrivateZooKeeper, free_port};
+pub use zooscope_demo::zookeeper::{Error, Options, PrivateZooKeeper};
 
+use crate::TIMEOUT;
 use crate::requirements::or_skip;
+use crate::service::unused_port;
 
 /// The maximum on the test servers. Clients give up after 2/5 of it without a reply, and a busy machine may take
 /// seconds.
@@ -98,7 +100,7 @@ pub async fn create_children(client: &Client, directory: &str, prefix: &str, cou
 
 /// Waits until a directory has `count` children, and returns their names, sorted.
 pub async fn wait_for_children(client: &Client, directory: &str, count: usize) -> Vec<String> {
-    crate::eventually(&format!("{directory} has {count} children"), Duration::from_secs(10), async || {
+    crate::eventually(&format!("{directory} has {count} children"), TIMEOUT, async || {
         match client.list_children(directory).await {
             Ok(mut children) if children.len() == count => {
                 children.sort();
@@ -159,10 +161,10 @@ impl Ensemble {
 
     async fn try_start(more: &Options) -> Result<Self, Error> {
         let address = |id: u8| std::net::IpAddr::from([127, 0, 0, id]);
-        let admin_port = free_port(address(1))?;
+        let admin_port = unused_port();
         let mut quorum = Vec::new();
         for id in 1..=3 {
-            let (follow, elect) = (free_port(address(id))?, free_port(address(id))?);
+            let (follow, elect) = (unused_port(), unused_port());
             quorum.push(format!("server.{id}={}:{follow}:{elect}", address(id)));
         }
         let start = |id: u8| {

@@ -224,17 +224,15 @@ async fn read_only_or_stale_console_refuses_actions() {
     let action = release_action(&lock.holders[0]);
     let read_only =
         Console::start_with(&[&format!("test={}", fixture.zookeeper.connect())], &["--read-only"]).await;
-    read_only.wait_until_live(Duration::from_secs(20)).await;
+    read_only.wait_until_live(TIMEOUT).await;
     let problem = read_only.plan(&action).await.unwrap_err();
     assert_eq!((problem.status, problem.code), (403, RefusalCode::ReadOnly));
 
     let plan = fixture.console.plan(&action).await.unwrap();
     fixture.zookeeper.pause().unwrap();
-    eventually("the console is stale", Duration::from_secs(10), async || {
-        match fixture.console.plan(&action).await {
-            Err(problem) if problem.code == RefusalCode::NotLive => Ok(()),
-            other => Err(other),
-        }
+    eventually("the console is stale", TIMEOUT, async || match fixture.console.plan(&action).await {
+        Err(problem) if problem.code == RefusalCode::NotLive => Ok(()),
+        other => Err(other),
     })
     .await;
     let problem = fixture.console.execute_plan(&plan, "stale").await.unwrap_err();

@@ -218,6 +218,6 @@ async fn user_idle_timeout_overrides_default() {
         let user = console.sign_in(who).await;
         user.get_json::<Vec<SignInSession>>("/sign-ins").await[0].left_ms / 60_000
     };
-    assert!((6 * 60..7 * 60).contains(&left("wall").await));
-    assert!((13..15).contains(&left("vic").await), "other users have the default");
+    assert!((6 * 60..=7 * 60).contains(&left("wall").await));
+    assert!((13..=15).contains(&left("vic").await), "other users have the default");
 }

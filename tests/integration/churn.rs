@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use harness::stream::StreamClient;
 use harness::{Fixture, Peer, wait};
-use serde_json::json;
+use serde_json::{Value, json};
 use zooscope_protocol::lock::{Lock, LockSort};
 use zooscope_protocol::{Content, View};
 
@@ -82,8 +82,8 @@ async fn console_matches_clients_after_churn() {
     }
     for (object, path) in [("queue", "/churn/queue"), ("locking", "/churn/locking")] {
         let length = kazoo.command(json!({"do": "length", "object": object})).await["length"].as_u64();
-        let depth = fixture.console.queue(path).await.map(|body| u64::from(body.queue.depth));
-        assert_eq!(depth, length, "{path}");
+        let url = format!("/clusters/test/queues/at?path={path}");
+        fixture.console.wait_for_json(&url, |queue: &Value| queue["depth"].as_u64() == length).await;
     }
 
     let mut expected: Vec<_> = fixture.console.locks().await.iter().map(|body| summary(&body.lock)).collect();

@@ -71,8 +71,7 @@ async fn excess_connections_are_refused() {
         assert!(after < before + 32 * 1024, "{before} KiB before, {after} KiB after");
     }
     // Idle connections are closed, which makes room for others.
-    eventually("new connections are accepted", Duration::from_secs(20), async || try_request(&console).await)
-        .await;
+    eventually("new connections are accepted", TIMEOUT, async || try_request(&console).await).await;
     drop(idle);
 }
 

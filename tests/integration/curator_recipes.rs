@@ -178,7 +178,7 @@ async fn semaphore_capacity_follows_shared_count() {
 }
 
 /// Only the pending lease of the first waiter shows that there is no room.
-async fn wait_for_pending_lease(fixture: &LockFixture, path: &str) -> LockBody {
+pub(crate) async fn wait_for_pending_lease(fixture: &LockFixture, path: &str) -> LockBody {
     eventually("the first waiter's lease is pending", TIMEOUT, async || {
         let lock = fixture.verified_lock(path).await;
         let first = lock.lock.waiters.first().map(|member| member.state);

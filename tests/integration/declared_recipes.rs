@@ -82,8 +82,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     let (plan, _) = console.execute_action(&release_action(&lock.holders[0])).await;
     assert!(matches!(plan.steps.as_slice(), [Step::Pin { .. }, Step::Delete { .. }]), "{:?}", plan.steps);
     assert!(first.check_stat(&held).await.unwrap().is_none(), "the holder's znode is deleted");
-    let after = console.lock("/billing/eu/locks/a").await.unwrap().lock;
-    assert_eq!(after.holders[0].path.as_str(), waiting);
+    console.wait_for_lock("/billing/eu/locks/a", |lock| lock.holders[0].path.as_str() == waiting).await;
 
     console.restart().await;
     console.wait_until_live(TIMEOUT).await;

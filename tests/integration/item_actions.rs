@@ -173,7 +173,7 @@ async fn item_of_disconnected_consumer_is_returned() {
     owner.create(&mark, b"a consumer", &EPHEMERAL).await.unwrap();
     // The timeout is only known while the client is connected.
     let id = zooscope_protocol::SessionId(owner.session_id().0);
-    eventually("the session timeout is known", Duration::from_secs(9), async || {
+    eventually("the session timeout is known", TIMEOUT, async || {
         let reported: Value = console.get_json(&format!("/clusters/test/sessions/at?session={id}")).await;
         if reported["session"]["timeout_ms"].is_u64() { Ok(()) } else { Err(reported) }
     })

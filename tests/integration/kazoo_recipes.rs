@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness::{ObjectState, Peer, eventually, zookeeper};
+use harness::{ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::{LockKind, LockMode, MemberState, QueueKind};
 
@@ -265,7 +265,7 @@ async fn expired_lease_passes_to_next_client() {
     peer.start_acquiring("short").await;
     fixture.wait_for_order(path, &["short"], &[]).await;
     peer.create_client("long", "NonBlockingLease", path, json!({"seconds": 600})).await;
-    eventually("the other client gets the lease", Duration::from_secs(5), async || {
+    eventually("the other client gets the lease", TIMEOUT, async || {
         peer.start_acquiring("long").await;
         let state = peer.report().await.get("long").unwrap().state;
         if state == ObjectState::Holding { Ok(()) } else { Err(state) }

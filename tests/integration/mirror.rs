@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use harness::stream::StreamClient;
-use harness::{Console, Fixture, eventually, zookeeper};
+use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::{ChildRange, Content, EventKind, View, ZnodePath};
@@ -140,7 +140,7 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
 
     client.set_data("/seen/n00", b"x", None).await.unwrap();
     client.delete("/seen/n01", None).await.unwrap();
-    eventually("the journal has all changes", Duration::from_secs(5), async || {
+    eventually("the journal has all changes", TIMEOUT, async || {
         let kinds = async |path: &str| {
             let page: JournalPage =
                 fixture.console.get_json(&format!("/clusters/test/events?path={path}")).await;
@@ -168,7 +168,7 @@ async fn unreadable_znodes_are_marked() {
     zookeeper::put(&owner, "/open/inner", b"data").await;
     let console = Console::start_live(&connect).await;
     for console in [&fixture.console, &console] {
-        let rows = eventually("both are mirrored", Duration::from_secs(5), async || {
+        let rows = eventually("both are mirrored", TIMEOUT, async || {
             let rows = console.children("/").await;
             let readable = |name: &str| rows.iter().find(|row| row.name == name).map(|row| row.readable);
             let mirrored = (readable("secret"), readable("open")) == (Some(false), Some(true));
@@ -192,7 +192,7 @@ async fn chroot_paths_are_relative() {
     let console = Console::start_live(&format!("{connect}/team")).await;
     assert_eq!(console.children("/").await[0].name, "app");
     zookeeper::put(&client, "/team/app/later", b"").await;
-    eventually("changes below the chroot are mirrored", Duration::from_secs(5), async || {
+    eventually("changes below the chroot are mirrored", TIMEOUT, async || {
         let names: Vec<_> = console.children("/app").await.into_iter().map(|row| row.name).collect();
         if names == ["later", "locks"] { Ok(()) } else { Err(names) }
     })

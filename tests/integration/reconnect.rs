@@ -129,7 +129,7 @@ async fn new_session_streams_only_differences() {
     // Longer than the session timeout.
     tokio::time::sleep(Duration::from_secs(6)).await;
     proxy.heal();
-    let after = console.wait_until_live(Duration::from_secs(20)).await;
+    let after = console.wait_until_live(TIMEOUT).await;
     assert_ne!(before.info.session, after.info.session, "the session id has changed");
     stream.wait_for(id, "the differences", shows(501)).await;
     assert_eq!(stream.counts.snapshots, counts.snapshots, "no snapshot is sent again");
@@ -181,13 +181,13 @@ async fn invalid_reply_length_ends_session() {
     for (number, length) in [i32::MAX, i32::MIN, -2, -1, 0, 64 * 1024 * 1024 + 1].into_iter().enumerate() {
         let (before, sessions) = (console.resident_kib(), proxy.connections());
         proxy.inject(&[&length.to_be_bytes()[..], &[0; 4_096]].concat());
-        eventually("a new session is opened", Duration::from_secs(20), async || {
+        eventually("a new session is opened", TIMEOUT, async || {
             let log = console.log();
             let reported = log.matches("which is invalid or too long").count();
             if reported > number && proxy.connections() > sessions { Ok(()) } else { Err(log) }
         })
         .await;
-        console.wait_until_live(Duration::from_secs(20)).await;
+        console.wait_until_live(TIMEOUT).await;
         eventually("the journal has a gap", TIMEOUT, async || {
             let events: Value = console.get_json("/clusters/test/events?limit=10000").await;
             let gaps =

@@ -9,7 +9,7 @@ use zooscope_protocol::api::LockBody;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{Action, MemberState, RefusalCode, Target};
 
-use crate::curator_recipes::{fixture, queue_for_leases};
+use crate::curator_recipes::{fixture, queue_for_leases, wait_for_pending_lease};
 use crate::lock_fixture::{LockFixture, clause_codes, matching_lock, release_action};
 
 #[tokio::test]
@@ -33,7 +33,7 @@ async fn released_semaphore_lease_passes_to_next() {
     ] {
         let names = fixture.create_contenders(path, &[kind; 4], json!({"leases": leases})).await;
         queue_for_leases(fixture, path, &names, leases).await;
-        let lock = fixture.verified_lock(path).await.lock;
+        let lock = wait_for_pending_lease(fixture, path).await.lock;
         for waiter in &lock.waiters {
             let refused = fixture.console().plan(&release_action(waiter)).await.unwrap_err();
             let inner = waiter.state == MemberState::Waiting;

@@ -100,7 +100,7 @@ async fn secrets_never_leak_even_after_panic() {
 
     fixture.console.restart().await;
     let bob = fixture.console.sign_in("bob").await;
-    eventually("no action is open", Duration::from_secs(20), async || {
+    eventually("no action is open", TIMEOUT, async || {
         let open: Value = bob.get_json("/audit?each=action&outcome=open&limit=100").await;
         let entries = open["items"].as_array().unwrap().clone();
         if entries.is_empty() { Ok(()) } else { Err(entries) }

@@ -1,10 +1,10 @@
 //! Starting the console: invalid configurations, missing servers, missing privileges.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use harness::console::{NO_ZOOKEEPER, run_command, run_command_with_env, run_with_config};
 use harness::requirements::is_root;
+use harness::service::unused_port;
 use harness::zookeeper::{self, Options, options};
 use harness::{Console, HTTP, TIMEOUT, eventually};
 use serde_json::json;
@@ -81,9 +81,9 @@ async fn freeze_applies_on_full_disk() {
 
 #[tokio::test]
 async fn unreachable_zookeeper_is_shown_and_retried() {
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = unused_port();
     let console = Console::start(&format!("127.0.0.1:{port}")).await;
-    eventually("the error names the address", Duration::from_secs(10), async || {
+    eventually("the error names the address", TIMEOUT, async || {
         let info = console.cluster_info().await.info;
         let names_port = info.error.as_ref().is_some_and(|error| error.contains(&port.to_string()));
         if names_port && info.status == ClusterStatus::Connecting { Ok(()) } else { Err(info) }
@@ -113,7 +113,7 @@ async fn clusters_are_mirrored_independently() {
     let Some(zookeeper) = zookeeper::start(options()).await else { return };
     let (alive, dead) = (format!("test={}", zookeeper.connect()), "dead=127.0.0.1:1".to_owned());
     let console = Console::start_with(&[&alive, &dead], &[]).await;
-    console.wait_until_live(Duration::from_secs(20)).await;
+    console.wait_until_live(TIMEOUT).await;
     let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;
     let statuses: Vec<_> =
         clusters.iter().map(|cluster| (cluster.info.name.as_str(), cluster.info.status)).collect();

@@ -4,9 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::console::run_with_config;
+use harness::service::unused_port;
 use harness::tls_server::{CertificateAuthority, ServerCertificate, TlsServer};
 use harness::user::users_config;
-use harness::zookeeper::{self, Options, PERSISTENT, SESSION_TIMEOUT, free_port, options};
+use harness::zookeeper::{self, Options, PERSISTENT, SESSION_TIMEOUT, options};
 use harness::{Console, TIMEOUT, eventually, write_private_file};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
@@ -231,7 +232,7 @@ fn sasl_server(folder: &Path) -> Options {
 /// Requires a client certificate of this authority. Returns the TLS port too.
 fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
     let mut options = options();
-    let port = free_port(options.address).unwrap();
+    let port = unused_port();
     options.extra.extend([
         "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned(),
         format!("secureClientPort={port}"),

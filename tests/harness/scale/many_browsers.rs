@@ -16,10 +16,10 @@ use zooscope_protocol::{Content, Replica, ServerFrame, View};
 
 use super::Quantiles;
 use super::seeded_zookeeper;
-use crate::Console;
 use crate::console::CLUSTER;
 use crate::stream::StreamClient;
 use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
+use crate::{Console, TIMEOUT};
 
 const ROOT: &str = "/contended";
 const LOCKS: usize = 100;
@@ -55,7 +55,7 @@ pub async fn measure(
     span: Duration,
 ) -> BrowserLoad {
     let mut locks = ContendedLocks::create(connect).await;
-    crate::eventually("the locks are recognised", Duration::from_secs(20), async || {
+    crate::eventually("the locks are recognised", TIMEOUT, async || {
         let found = console.locks().await.len();
         if found >= LOCKS { Ok(()) } else { Err(found) }
     })

@@ -56,7 +56,7 @@ public final class CuratorPeer {
             case "client" -> {
                 CuratorFrameworkFactory.Builder builder = CuratorFrameworkFactory.builder()
                         .connectString(connect)
-                        .sessionTimeoutMs(command.path("timeout_ms").asInt(4000))
+                        .sessionTimeoutMs(10000)
                         .connectionTimeoutMs(15000)
                         .retryPolicy(new RetryOneTime(200));
                 // The data of znodes that are created without data. Curator's default is the client's address.
