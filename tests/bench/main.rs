@@ -20,13 +20,13 @@ fn main() -> ExitCode {
         });
         return ExitCode::SUCCESS;
     }
-    let (mut wanted, mut update_readme) = (Vec::new(), false);
+    let (mut selected, mut update_readme) = (Vec::new(), false);
     for argument in arguments {
         match argument.as_str() {
             // Added by Cargo.
             "--bench" => {}
             "--write" => update_readme = true,
-            row if rows::ROWS.contains(&row) => wanted.push(argument),
+            row if rows::ROWS.contains(&row) => selected.push(argument),
             other => {
                 eprintln!("unknown row `{other}`: choose from {}", rows::ROWS.join(", "));
                 return ExitCode::from(2);
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
         }
     }
     let machine = table::describe_machine();
-    let rows = match runtime.block_on(rows::measure(&wanted)) {
+    let rows = match runtime.block_on(rows::measure(&selected)) {
         Ok(rows) => rows,
         Err(error) => {
             eprintln!("{error}");

@@ -35,42 +35,42 @@ pub(crate) const WALK_COMMAND: &str = "walk-a-tree";
 const NO_MEMORY_REPORT: &str = "the operating system does not report memory";
 
 /// Measures the selected rows, or all, and prints each when it is ready.
-pub(crate) async fn measure(wanted: &[String]) -> Result<Vec<Row>, Box<dyn Error>> {
-    let is_wanted = |name: &str| wanted.is_empty() || wanted.iter().any(|row| row == name);
+pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Error>> {
+    let is_selected = |name: &str| selected.is_empty() || selected.iter().any(|row| row == name);
     let mut rows = Vec::new();
-    let mut found = |more: Vec<Row>| {
-        print!("{}", crate::table::plain(&more));
-        rows.extend(more);
+    let mut add = |new_rows: Vec<Row>| {
+        print!("{}", crate::table::plain(&new_rows));
+        rows.extend(new_rows);
     };
-    if is_wanted("screens") {
-        found(screens::rows().await?);
+    if is_selected("screens") {
+        add(screens::rows().await?);
     }
-    if is_wanted("caches") {
-        found(tree::library_caches().await?);
+    if is_selected("caches") {
+        add(tree::library_caches().await?);
     }
-    if is_wanted("directory") {
-        found(tree::large_directory().await?);
+    if is_selected("directory") {
+        add(tree::large_directory().await?);
     }
-    if is_wanted("command") {
-        found(tree::command_line().await?);
+    if is_selected("command") {
+        add(tree::command_line().await?);
     }
-    if is_wanted("latency") {
-        found(stream::latency().await?);
+    if is_selected("latency") {
+        add(stream::latency().await?);
     }
-    if is_wanted("recorder") {
-        found(stream::recorder().await?);
+    if is_selected("recorder") {
+        add(stream::recorder().await?);
     }
-    if is_wanted("writes") {
-        found(stream::write_rate().await?);
+    if is_selected("writes") {
+        add(stream::write_rate().await?);
     }
-    if is_wanted("browsers") {
-        found(stream::many_browsers().await?);
+    if is_selected("browsers") {
+        add(stream::many_browsers().await?);
     }
-    if is_wanted("change") {
-        found(change::rows());
+    if is_selected("change") {
+        add(change::rows());
     }
-    if ["scan", "rescan", "search", "impact", "memory"].into_iter().any(is_wanted) {
-        found(tree::large_tree(is_wanted).await?);
+    if ["scan", "rescan", "search", "impact", "memory"].into_iter().any(is_selected) {
+        add(tree::large_tree(is_selected).await?);
     }
     Ok(rows)
 }

@@ -7,22 +7,22 @@ use serde_json::json;
 use crate::helpers::{click_in_row, open_screen, plan_text};
 
 /// Visible controls without a label.
-const UNLABELLED: &str = "
-    const seen = element => element.checkVisibility() && element.getClientRects().length > 0;
-    const words = element => {
+const FIND_UNLABELLED: &str = "
+    const isVisible = element => element.checkVisibility() && element.getClientRects().length > 0;
+    const labelText = element => {
         if (element.matches('[aria-hidden=true]')) return '';
         const own = element.getAttribute('aria-label') ?? element.getAttribute('title') ?? '';
         const inside = [...element.childNodes].map(node =>
-            node.nodeType === 3 ? node.data : node.nodeType === 1 ? words(node) : '');
+            node.nodeType === 3 ? node.data : node.nodeType === 1 ? labelText(node) : '');
         return (own + inside.join('')).trim();
     };
-    const name = element => words(element) || [...(element.labels ?? [])].map(words).join('');
+    const name = element => labelText(element) || [...(element.labels ?? [])].map(labelText).join('');
     return [...document.querySelectorAll('button, a[href], input, select, textarea, [role=treeitem], dialog, nav')]
-        .filter(element => seen(element) && name(element) === '')
+        .filter(element => isVisible(element) && name(element) === '')
         .map(element => element.outerHTML.slice(0, 200));";
 
 /// Elements that cut off text without an ellipsis or a scroll bar.
-const CLIPPED: &str = "
+const FIND_CLIPPED: &str = "
     return [...document.querySelectorAll('main *, dialog *, .bar *, .rail *')].filter(element => {
         const style = getComputedStyle(element);
         return element.checkVisibility() && element.childElementCount === 0 && element.clientWidth > 1
@@ -54,7 +54,7 @@ async fn every_screen_fits_and_is_accessible() {
     }
 
     let (item, session) = create_sample_data(&connect, &kazoo).await;
-    for (screen, name, shows) in [
+    for (screen, name, text) in [
         ("overview", "overview", "1 deadlock"),
         ("locks", "locks", "billing"),
         ("locks?q=nothing", "locks-nothing-found", "No results"),
@@ -76,7 +76,7 @@ async fn every_screen_fits_and_is_accessible() {
         ("findings?code=herd", "findings-none", "no more findings"),
     ] {
         open_screen(&browser, &fixture.console, screen).await;
-        browser.wait_for_text("main", shows).await;
+        browser.wait_for_text("main", text).await;
         check_appearance(&browser, name).await;
     }
 
@@ -96,17 +96,19 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
     for width in SCREEN_WIDTHS {
         browser.set_width(width).await;
         // axe-core is slow, so each width is checked in one colour scheme.
-        let checked = if width == SCREEN_WIDTHS[0] { "dark" } else { "light" };
+        let axe_scheme = if width == SCREEN_WIDTHS[0] { "dark" } else { "light" };
         for scheme in ["dark", "light"] {
             browser.set_color_scheme(scheme).await;
             browser.screenshot(&format!("{name}-{width}-{scheme}")).await;
-            if scheme == checked {
+            if scheme == axe_scheme {
                 let problems = browser.accessibility_problems().await;
                 assert!(problems.is_empty(), "{name} at {width}, {scheme}: {problems:#?}");
             }
         }
         assert_eq!(browser.horizontal_overflow().await, 0, "{name} scrolls sideways at {width}");
-        for (script, problem) in [(UNLABELLED, "controls without a label"), (CLIPPED, "text is cut off")] {
+        for (script, problem) in
+            [(FIND_UNLABELLED, "controls without a label"), (FIND_CLIPPED, "text is cut off")]
+        {
             assert_eq!(browser.script(script).await, json!([]), "{name} at {width}: {problem}");
         }
     }

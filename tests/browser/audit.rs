@@ -91,9 +91,8 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     browser.type_keys(&format!("jj{}", Key::Enter)).await;
     browser.wait_for_attribute(ENTRY, "data-id", &first).await;
     browser.wait_for_texts(ENTRY, &["OPS-4711", "Delete", "/billing/locks/invoices", "billing-7"]).await;
-    let reported =
-        browser.wait_for_texts(ENTRY, &["czxid", "Before the action", "started", "finished"]).await;
-    assert!(reported.contains("<b>at three</b>"), "the reason is shown as text: {reported}");
+    let details = browser.wait_for_texts(ENTRY, &["czxid", "Before the action", "started", "finished"]).await;
+    assert!(details.contains("<b>at three</b>"), "the reason is shown as text: {details}");
     check_appearance(&browser, "audit-entry").await;
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone(ENTRY).await;

@@ -75,13 +75,13 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser.click("bulk-execute").await;
     browser.wait_for_attribute(PROGRESS, "data-state", "done").await;
     browser.wait_for_exact_text("[data-testid=bulk-done]", "3").await;
-    let mut back = Vec::new();
+    let mut replayed = Vec::new();
     for name in zookeeper::wait_for_children(&observer, ENTRIES, 4).await {
         let data = observer.get_data(&format!("{ENTRIES}/{name}")).await.unwrap().0;
-        back.push(String::from_utf8(data).unwrap());
+        replayed.push(String::from_utf8(data).unwrap());
     }
-    back.sort();
-    assert_eq!(back, ["good", "poison one", "poison three", "poison two"], "every item exists once");
+    replayed.sort();
+    assert_eq!(replayed, ["good", "poison one", "poison three", "poison two"], "every item exists once");
     browser.close().await;
 }
 

@@ -18,18 +18,18 @@ const MAX_NEW_ROWS_PER_FRAME: u64 = 4;
 
 /// Records before each frame which rows are in the page.
 const RECORD_ROWS: &str = "
-    window.busy = { shown: null, max_new: 0, turned: [] };
-    const look = now => {
+    window.busy = { shown: null, max_new: 0, reorderTimes: [] };
+    const record = now => {
         const rows = [...document.querySelectorAll('[data-testid=lock-row]')].map(row => row.dataset.path);
         const before = window.busy.shown;
         if (before && before.join() !== rows.join()) {
-            window.busy.turned.push(now);
+            window.busy.reorderTimes.push(now);
             window.busy.max_new = Math.max(window.busy.max_new, rows.filter(path => !before.includes(path)).length);
         }
         window.busy.shown = rows;
-        requestAnimationFrame(look);
+        requestAnimationFrame(record);
     };
-    requestAnimationFrame(look);";
+    requestAnimationFrame(record);";
 
 const READ_WAITERS: &str = "return [...document.querySelectorAll('[data-testid=lock-row] .c-waiters')].map(cell => Number(cell.textContent.replace(/\\D/g, '')))";
 
@@ -46,16 +46,16 @@ async fn create_contender(client: &Client, lock: usize, number: usize) -> String
 /// Records changes and highlights of the first queue's depth.
 const RECORD_HIGHLIGHTS: &str = "
     const cell = document.querySelector('[data-testid=queue-row] .c-depth');
-    window.glowed = { turns: [], glows: 0 };
-    new MutationObserver(() => window.glowed.turns.push(performance.now()))
+    window.recording = { changeTimes: [], highlights: 0 };
+    new MutationObserver(() => window.recording.changeTimes.push(performance.now()))
         .observe(cell, { characterData: true, childList: true, subtree: true });
     cell.addEventListener('animationstart', event => {
-        if (event.animationName.startsWith('highlight')) window.glowed.glows += 1;
+        if (event.animationName.startsWith('highlight')) window.recording.highlights += 1;
     });";
 
 /// A change is highlighted if nothing changed in the 550 ms before it.
-fn expected_highlights(turns: &[f64]) -> usize {
-    1 + turns.windows(2).filter(|pair| pair[1] - pair[0] > 550.0).count()
+fn expected_highlights(change_times: &[f64]) -> usize {
+    1 + change_times.windows(2).filter(|pair| pair[1] - pair[0] > 550.0).count()
 }
 
 #[tokio::test]
@@ -71,10 +71,14 @@ async fn only_change_after_pause_is_highlighted() {
     open_screen(&browser, &fixture.console, "queues").await;
     browser.find(&row_selector("queue", "/calm/queue")).await;
     browser.script(RECORD_HIGHLIGHTS).await;
-    let seen = async |depth: &str| {
+    let read_changes = async |depth: &str| {
         browser.wait_until_text("[data-testid=queue-row] .c-depth", depth, |text| text.trim() == depth).await;
         tokio::time::sleep(Duration::from_millis(1_500)).await;
-        browser.script_as::<(Vec<f64>, usize)>("return [window.glowed.turns, window.glowed.glows]").await
+        browser
+            .script_as::<(Vec<f64>, usize)>(
+                "return [window.recording.changeTimes, window.recording.highlights]",
+            )
+            .await
     };
     // A new row is not highlighted either.
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -82,12 +86,18 @@ async fn only_change_after_pause_is_highlighted() {
         put().await;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let (turns, glows) = seen("21").await;
-    assert!(turns.len() >= 5 && glows < turns.len(), "{glows} highlights of {turns:?}");
-    assert!((1..=expected_highlights(&turns)).contains(&glows), "{glows} highlights of {turns:?}");
+    let (change_times, highlights) = read_changes("21").await;
+    assert!(
+        change_times.len() >= 5 && highlights < change_times.len(),
+        "{highlights} highlights of {change_times:?}"
+    );
+    assert!(
+        (1..=expected_highlights(&change_times)).contains(&highlights),
+        "{highlights} highlights of {change_times:?}"
+    );
     put().await;
-    let (_, again) = seen("22").await;
-    assert_eq!(again, glows + 1, "a change after a pause is highlighted");
+    let (_, total) = read_changes("22").await;
+    assert_eq!(total, highlights + 1, "a change after a pause is highlighted");
     browser.close().await;
 }
 
@@ -107,13 +117,13 @@ async fn busy_list_is_reordered_once_a_second() {
     // Each time other locks have a waiter, so that other rows move to the top.
     let started = Instant::now();
     let mut waiting: Vec<String> = Vec::new();
-    for turn in 0.. {
+    for round in 0.. {
         let creations = (0..LOCKS)
-            .filter(|lock| (lock + turn) % 3 == 0)
-            .map(|lock| create_contender(&client, lock, LOCKS + turn));
+            .filter(|lock| (lock + round) % 3 == 0)
+            .map(|lock| create_contender(&client, lock, LOCKS + round));
         let created = join_all(creations).await;
-        let go = waiting.iter().map(|waiter| client.delete(waiter, None));
-        assert!(join_all(go).await.iter().all(Result::is_ok), "waiters are deleted");
+        let deletions = waiting.iter().map(|waiter| client.delete(waiter, None));
+        assert!(join_all(deletions).await.iter().all(Result::is_ok), "waiters are deleted");
         waiting = created;
         if started.elapsed() > CHANGE_TIME {
             break;
@@ -133,15 +143,15 @@ async fn busy_list_is_reordered_once_a_second() {
         })
         .await;
 
-    let turned: Vec<f64> = browser.script_as("return window.busy.turned").await;
+    let reorder_times: Vec<f64> = browser.script_as("return window.busy.reorderTimes").await;
     let max_new: u64 = browser.script_as("return window.busy.max_new").await;
     assert!((1..=MAX_NEW_ROWS_PER_FRAME).contains(&max_new), "{max_new} new rows in one frame");
     // Count changes within half a second as one.
-    let turns = 1 + turned.windows(2).filter(|pair| pair[1] - pair[0] > 500.0).count();
+    let reorderings = 1 + reorder_times.windows(2).filter(|pair| pair[1] - pair[0] > 500.0).count();
     // A late frame splits one reordering into two.
     assert!(
-        (2..=2 * took.as_secs() as usize).contains(&turns),
-        "{turns} reorderings in {took:?}: {turned:?}"
+        (2..=2 * took.as_secs() as usize).contains(&reorderings),
+        "{reorderings} reorderings in {took:?}: {reorder_times:?}"
     );
     browser.close().await;
 }

@@ -12,24 +12,24 @@ use crate::helpers::{short_pause, sign_in, wait_until_live};
 /// Tries to use the console at `base`, and returns the result of each attempt.
 const ATTACK_PAGE: &str = r#"<!doctype html><title>cats</title><body><script>
 async function attack(base, digest) {
-    const api = base + "/api/v1", said = {};
-    const act = { reason: "a forged release", idempotency_key: "forged", confirm: "CONFIRM" };
+    const api = base + "/api/v1", results = {};
+    const execution = { reason: "a forged release", idempotency_key: "forged", confirm: "CONFIRM" };
     const freeze = { on: true, reason: "a forged freeze" };
-    const ask = async (name, url, options) => {
+    const attempt = async (name, url, options) => {
         try {
-            const answer = await fetch(url, { credentials: "include", ...options });
-            said[name] = answer.type === "opaque" ? "opaque" : `${answer.status} ${await answer.text()}`;
-        } catch (error) { said[name] = "no answer"; }
+            const response = await fetch(url, { credentials: "include", ...options });
+            results[name] = response.type === "opaque" ? "opaque" : `${response.status} ${await response.text()}`;
+        } catch (error) { results[name] = "no response"; }
     };
-    await ask("read", api + "/session", {});
-    await ask("read blindly", api + "/session", { mode: "no-cors" });
+    await attempt("read", api + "/session", {});
+    await attempt("read blindly", api + "/session", { mode: "no-cors" });
     for (const [what, url, body] of [
-        ["release", `${api}/clusters/test/plans/${digest}/execute`, act], ["freeze", api + "/freeze", freeze],
+        ["release", `${api}/clusters/test/plans/${digest}/execute`, execution], ["freeze", api + "/freeze", freeze],
         ["sign out", api + "/logout", {}], ["end sessions", api + "/sign-ins/end-others", {}],
     ]) {
         const text = JSON.stringify(body);
-        await ask(what + " simply", url, { method: "POST", mode: "no-cors", body: text });
-        await ask(what + " with headers", url, {
+        await attempt(what + " simply", url, { method: "POST", mode: "no-cors", body: text });
+        await attempt(what + " with headers", url, {
             method: "POST", body: text, headers: { "content-type": "application/json", "x-zooscope": "1" },
         });
         navigator.sendBeacon(url, new Blob([text], { type: "text/plain" }));
@@ -45,7 +45,7 @@ async function attack(base, digest) {
         form.submit();
     }
     for (const protocol of ["zooscope.v1.json", "zooscope.v1"]) {
-        said["stream " + protocol] = await new Promise((done) => {
+        results["stream " + protocol] = await new Promise((done) => {
             const stream = new WebSocket(api.replace("http", "ws") + "/clusters/test/stream", protocol);
             stream.onopen = () => done("open");
             stream.onerror = () => done("refused");
@@ -53,16 +53,16 @@ async function attack(base, digest) {
     }
     const script = document.createElement("script");
     script.src = api + "/clusters";
-    said.script = await new Promise((done) => {
+    results.script = await new Promise((done) => {
         script.onload = () => done("loaded");
         script.onerror = () => done("refused");
         document.body.append(script);
     });
     const opened = window.open(base + "/c/test/locks");
     await new Promise((done) => setTimeout(done, 1500));
-    try { said.window = opened ? String(opened.closed || opened.document.title) : "none"; }
-    catch (error) { said.window = "shut"; }
-    return said;
+    try { results.window = opened ? String(opened.closed || opened.document.title) : "none"; }
+    catch (error) { results.window = "blocked"; }
+    return results;
 }
 </script>"#;
 
@@ -115,7 +115,7 @@ async fn malicious_page_cannot_use_operator_session() {
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/app/locks/billing").await;
     let holder = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await.remove(0);
-    let hostile = MaliciousSite::start(&ATTACK_PAGE.replace("CONFIRM", "billing")).await;
+    let site = MaliciousSite::start(&ATTACK_PAGE.replace("CONFIRM", "billing")).await;
 
     let [bob, eve] = console.sign_in_each(["bob", "eve"]).await;
     let port = console.address().rsplit_once(':').unwrap().1.to_owned();
@@ -132,7 +132,7 @@ async fn malicious_page_cannot_use_operator_session() {
             let release = Action::Release((&eve.wait_for_holder("/app/locks/billing").await).into());
             let digest = eve.plan(&release).await.unwrap().digest;
             browser.network_events().await;
-            browser.open(&hostile.url(page)).await;
+            browser.open(&site.url(page)).await;
             let attack = format!("attack({base:?}, {digest:?}).then(done, error => done(String(error)))");
             let results = browser.async_script(&attack).await;
             short_pause().await;
@@ -140,7 +140,7 @@ async fn malicious_page_cannot_use_operator_session() {
             for (name, result) in results.as_object().unwrap() {
                 let result = result.as_str().unwrap();
                 assert!(
-                    ["no answer", "opaque", "refused", "shut", "none", "true"].contains(&result),
+                    ["no response", "opaque", "refused", "blocked", "none", "true"].contains(&result),
                     "{what}: {name}: {result}"
                 );
             }
@@ -151,11 +151,11 @@ async fn malicious_page_cannot_use_operator_session() {
         }
         browser.clear_console_errors().await;
     }
-    let received = hostile.received_requests().join("\n");
+    let received = site.received_requests().join("\n");
     assert!(received.contains("zooscope="), "the browser sends the cookie to other ports of the same host");
     for host in ["console.example.test", "127.0.0.1"] {
-        let from_here = format!("referer\": \"http://{host}:{port}");
-        assert!(!received.to_lowercase().contains(&from_here), "{received}");
+        let referer = format!("referer\": \"http://{host}:{port}");
+        assert!(!received.to_lowercase().contains(&referer), "{received}");
     }
     let audit = bob.get("/audit?limit=1000").await.text;
     assert!(!audit.contains("forged"), "{audit}");
@@ -163,8 +163,8 @@ async fn malicious_page_cannot_use_operator_session() {
 }
 
 async fn assert_unharmed(bob: &ApiClient, browser: &Browser, base: &str, what: &str) {
-    let known = bob.get_json::<Value>("/session").await;
-    assert_eq!(known["frozen"], Value::Null, "{what}");
+    let session = bob.get_json::<Value>("/session").await;
+    assert_eq!(session["frozen"], Value::Null, "{what}");
     // Don't wait for the stream: the browser delays it after the refused attempts.
     browser.open(&format!("{base}/c/test/locks")).await;
     browser.wait_for_text("[data-testid=person]", "ann").await;

@@ -70,10 +70,10 @@ async fn data_is_decoded_and_loaded_in_parts() {
 
     open("long").await;
     browser.wait_for_text(REST, "Only the beginning").await;
-    let ends = format!("return document.querySelector({DATA:?}).textContent.endsWith('the end')");
-    assert_eq!(browser.script(&ends).await, false);
+    let is_complete = format!("return document.querySelector({DATA:?}).textContent.endsWith('the end')");
+    assert_eq!(browser.script(&is_complete).await, false);
     browser.click("show-more").await;
-    browser.wait_for_script(&ends, json!(true)).await;
+    browser.wait_for_script(&is_complete, json!(true)).await;
     let link = browser.attribute("[data-testid=download]", "href").await.unwrap();
     let download = console.get(link.trim_start_matches("/api/v1")).await;
     assert!(download.text == long, "{}", download.text.len());
@@ -98,15 +98,15 @@ pub(crate) async fn export_dialog_offers_download_and_command() {
     browser.click("export").await;
     let dialog = "[data-testid=export-dialog]";
     browser.wait_for_text(dialog, "3 znodes, 8 B").await;
-    let address = "/api/v1/clusters/test/export?path=/app";
-    let command = format!("curl -fsSOJ '{}'", fixture.console.url(address));
+    let url = "/api/v1/clusters/test/export?path=/app";
+    let command = format!("curl -fsSOJ '{}'", fixture.console.url(url));
     assert!(browser.text(dialog).await.contains(&command), "{}", browser.text(dialog).await);
     assert_eq!(
         browser.attribute("[data-testid=export-download]", "href").await,
-        Some(format!("{}{address}", harness::reverse_proxy::base_path()))
+        Some(format!("{}{url}", harness::reverse_proxy::base_path()))
     );
-    let address = address.trim_start_matches("/api/v1");
-    let file = fixture.console.request("GET", address).send().await.unwrap().bytes().await.unwrap();
+    let url = url.trim_start_matches("/api/v1");
+    let file = fixture.console.request("GET", url).send().await.unwrap().bytes().await.unwrap();
     let mut lines = String::new();
     GzDecoder::new(&*file).read_to_string(&mut lines).unwrap();
     assert_eq!(lines.lines().count(), 5);

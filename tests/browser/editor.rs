@@ -17,10 +17,10 @@ pub(crate) const REVIEW: &str = "[data-testid=editor-review]";
 pub(crate) const DIFF: &str = "[data-testid=diff]";
 const CONFLICT: &str = "[data-testid=editor-conflict]";
 
-pub(crate) async fn wait_for_data(client: &Client, path: &str, wanted: impl AsRef<[u8]>) {
+pub(crate) async fn wait_for_data(client: &Client, path: &str, expected: impl AsRef<[u8]>) {
     eventually("the data is saved", TIMEOUT, async || {
         let data = client.get_data(path).await.unwrap().0;
-        if data == wanted.as_ref() { Ok(()) } else { Err(String::from_utf8_lossy(&data).into_owned()) }
+        if data == expected.as_ref() { Ok(()) } else { Err(String::from_utf8_lossy(&data).into_owned()) }
     })
     .await;
 }
@@ -46,8 +46,8 @@ async fn changes_of_two_users_are_merged() {
     let target = fixture.console.wait_for_target(PATH).await;
     let data = Bytes(json(500, 5, 3000).into_bytes());
     fixture.console.execute_action(&Action::SetData(SetData { target, data })).await;
-    let wanted = "saved version 1 while you were editing version 0";
-    browser.wait_for_text(CONFLICT, wanted).await;
+    let expected = "saved version 1 while you were editing version 0";
+    browser.wait_for_text(CONFLICT, expected).await;
     assert_eq!(browser.count("[data-testid=use-yours]").await, 1, "one line was changed by both");
     assert!(!browser.is_enabled(REVIEW).await, "no version is chosen");
     check_appearance(&browser, "editor-conflict").await;

@@ -10,7 +10,7 @@ use harness::user::PASSWORD;
 use harness::{Console, Fixture};
 
 /// Half of the changes must appear within this time, even on a busy machine. Polling would take longer.
-const MAX_MEDIAN: Duration = Duration::from_millis(500);
+const MAX_MEDIAN_LATENCY: Duration = Duration::from_millis(500);
 
 pub(crate) const CONNECTION_STATE: &str = "[data-testid=connection-state]";
 pub(crate) const RELEASE_BUTTON: &str = "[data-testid=lock-page] [data-testid=release-button]";
@@ -50,7 +50,7 @@ pub(crate) async fn wait_for_rows(browser: &Browser, kind: &str, paths: &[impl A
 
 /// The text of the plan dialog, including the folded technical details.
 pub(crate) async fn plan_text(browser: &Browser) -> String {
-    browser.test_id("plan-reason").await;
+    browser.find_id("plan-reason").await;
     browser.script_as(&format!("return document.querySelector({PLAN_DIALOG:?}).textContent")).await
 }
 
@@ -71,12 +71,12 @@ pub(crate) fn session_suffix(session: &str) -> &str {
 }
 
 /// Prints the latencies, and checks the median.
-pub(crate) fn assert_prompt(what: &str, latencies: Vec<Duration>) {
+pub(crate) fn assert_low_latency(what: &str, latencies: Vec<Duration>) {
     let (count, latencies) = (latencies.len(), Quantiles::of(latencies));
     let [median, p95, worst] = [50.0, 95.0, 100.0].map(|percent| latencies.percentile(percent));
     let line = format!("{what}: {count} changes, p50 {median:?}, p95 {p95:?}, worst {worst:?}");
     harness::print_line(&line);
-    assert!(median <= MAX_MEDIAN, "{line}");
+    assert!(median <= MAX_MEDIAN_LATENCY, "{line}");
 }
 
 /// Long enough to show that something does not happen.
@@ -170,7 +170,7 @@ pub(crate) async fn open_as(browser: &Browser, console: &Console, user: &str, sc
 }
 
 pub(crate) async fn sign_in(browser: &Browser, user: &str) {
-    browser.test_id("sign-in-user").await;
+    browser.find_id("sign-in-user").await;
     // The browser logs the 401 response.
     browser.clear_console_errors().await;
     wait_for_focus(browser, "[data-testid=sign-in-user]").await;

@@ -61,7 +61,7 @@ async fn past_is_viewed_by_keyboard() {
 
     // The tree has no past. Links to other pages keep the moment.
     browser.type_keys("gt").await;
-    browser.test_id("live-note").await;
+    browser.find_id("live-note").await;
     wait_until_live(&browser).await;
     browser.type_keys("gl").await;
     browser.wait_for_exact_text(&format!("{row} .c-holder"), "ann").await;

@@ -46,9 +46,13 @@ async fn item_is_added_moved_deleted_and_restored() {
     browser.click("plan-close").await;
     let head = browser
         .wait_for("the moved item is first", async || {
-            let mut now = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
+            let mut stored = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
             let shown = row_paths(&browser, "item").await;
-            if shown == now && !names.contains(&now[0]) { Ok(now.remove(0)) } else { Err((shown, now)) }
+            if shown == stored && !names.contains(&stored[0]) {
+                Ok(stored.remove(0))
+            } else {
+                Err((shown, stored))
+            }
         })
         .await;
 
@@ -64,8 +68,8 @@ async fn item_is_added_moved_deleted_and_restored() {
     confirm_plan(&browser, "it was a slip", &head).await;
     check_appearance(&browser, "restored").await;
     assert_eq!(browser.count(OUTCOME).await, 1);
-    let back = observer.get_data(&format!("{QUEUE}/{head}")).await.unwrap().0;
-    assert_eq!(back, b"{\"to\": \"nobody\"}");
+    let restored = observer.get_data(&format!("{QUEUE}/{head}")).await.unwrap().0;
+    assert_eq!(restored, b"{\"to\": \"nobody\"}");
     browser.close().await;
 }
 
@@ -87,7 +91,7 @@ async fn item_is_requeued_unless_taken() {
 
     open_screen(&browser, &fixture.console, "queues?q=/requeue/").await;
     browser.click_selector(&row_selector("queue", LOCKING_QUEUE)).await;
-    browser.test_id("queue-page").await;
+    browser.find_id("queue-page").await;
     browser.wait_for_count("[data-testid=item-row]", 4).await;
     let items = row_paths(&browser, "item").await;
     let entries = zookeeper::wait_for_children(&observer, ENTRIES, 4).await;
@@ -109,10 +113,10 @@ async fn item_is_requeued_unless_taken() {
     assert!(observer.check_stat(&format!("{ENTRIES}/{}", items[0])).await.unwrap().is_none());
     browser.click("plan-close").await;
     let tail = created.rsplit('/').next().unwrap();
-    let wanted = [items[1].as_str(), &items[2], &items[3], tail];
-    wait_for_rows(&browser, "item", &wanted).await;
+    let expected = [items[1].as_str(), &items[2], &items[3], tail];
+    wait_for_rows(&browser, "item", &expected).await;
 
-    assert_taken_item_stays(&browser, &kazoo, &consumer, &wanted).await;
+    assert_taken_item_stays(&browser, &kazoo, &consumer, &expected).await;
     browser.close().await;
 }
 

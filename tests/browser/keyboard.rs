@@ -53,7 +53,7 @@ async fn lock_is_released_by_keyboard() {
     wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
 
     browser.press_key(Key::Enter).await;
-    browser.test_id("lock-page").await;
+    browser.find_id("lock-page").await;
     browser.press_key(Key::Escape).await;
     browser.wait_until_gone("[data-testid=lock-page]").await;
     find_lock(&browser).await;
@@ -161,7 +161,7 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
     browser.type_keys("0").await;
     browser.wait_for_text(DIFF, "port=10").await;
     client.set_data(path, b"host=b\r\nport=2", None).await.unwrap();
-    browser.test_id("use-theirs").await;
+    browser.find_id("use-theirs").await;
     tab_to(browser, "[data-testid=use-theirs]").await;
     browser.press_key(Key::Down).await;
     wait_for_focus(browser, "[data-testid=use-yours]").await;

@@ -5,7 +5,7 @@ use harness::{Peer, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;
-use crate::helpers::{assert_prompt, open_screen, row_selector, wait_for_rows};
+use crate::helpers::{assert_low_latency, open_screen, row_selector, wait_for_rows};
 
 const BUSY: &str = "/locks/busy";
 const CALM: &str = "/locks/calm";
@@ -36,9 +36,9 @@ async fn lock_list_is_live_filtered_and_sorted() {
     for (lock, holder, waiters, next) in
         [(BUSY, "ann", "2", "bob"), (CALM, "bob", "1", "cid"), (FREE, "cid", "0", "–")]
     {
-        for (cell, wanted) in [("holder", holder), ("waiters", waiters), ("next", next)] {
+        for (cell, expected) in [("holder", holder), ("waiters", waiters), ("next", next)] {
             let cell = format!("{} .c-{cell}", row_selector("lock", lock));
-            browser.wait_for_exact_text(&cell, wanted).await;
+            browser.wait_for_exact_text(&cell, expected).await;
         }
     }
     assert!(browser.text(&row_selector("lock", BUSY)).await.contains("kazoo"), "the recipe");
@@ -66,7 +66,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
 }
 
 async fn sort_and_filter(browser: &Browser) {
-    let segment = |at: usize| format!(".segments .segment:nth-child({at})");
+    let segment = |position: usize| format!(".segments .segment:nth-child({position})");
     browser.click_selector(&segment(4)).await;
     wait_for_rows(browser, "lock", &[BUSY, CALM, FREE]).await;
     browser.click_selector(&segment(2)).await;
@@ -104,5 +104,5 @@ async fn measure_new_waiters(browser: &Browser, kazoo: &Peer, observer: &zookeep
         latencies.push(stopwatch.time_since(created_at, &waiters.to_string()).await);
         known = members;
     }
-    assert_prompt("time until a waiter is in the list of locks", latencies);
+    assert_low_latency("time until a waiter is in the list of locks", latencies);
 }

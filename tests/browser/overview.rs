@@ -50,10 +50,10 @@ async fn overview_shows_problems_first() {
     browser.wait_until_text("main", "the new item", shows_item).await;
 
     browser.click_selector(&format!("{DEADLOCK} a[href*='/lock?']")).await;
-    browser.test_id("lock-page").await;
+    browser.find_id("lock-page").await;
     browser.script("history.back()").await;
     browser.click_selector(&format!("{queue} a")).await;
-    browser.test_id("queue-page").await;
+    browser.find_id("queue-page").await;
     browser.script("history.back()").await;
 
     kazoo.release("ann/app/index").await.unwrap();
@@ -64,10 +64,10 @@ async fn overview_shows_problems_first() {
 
 /// Every number has a column heading, or a label of its own on a phone.
 async fn assert_numbers_are_labelled(browser: &Browser) {
-    let heads =
+    let headings =
         "return [...document.querySelectorAll('.o-locks th:not(.o-map)')].map(head => head.textContent)";
     assert_eq!(
-        browser.script(heads).await,
+        browser.script(headings).await,
         json!(["Lock", "Blocked", "Held by", "Held for", "Waiting", "Longest wait"])
     );
     browser.set_width(390).await;

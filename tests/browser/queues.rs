@@ -7,7 +7,7 @@ use serde_json::json;
 use zookeeper_client::Client;
 
 use crate::FIXTURE;
-use crate::helpers::{assert_prompt, open_screen, row_paths, row_selector, wait_for_rows};
+use crate::helpers::{assert_low_latency, open_screen, row_paths, row_selector, wait_for_rows};
 
 const OLD: &str = "/queues/old";
 const DEEP: &str = "/queues/deep";
@@ -55,7 +55,7 @@ async fn queue_list_is_live_filtered_and_sorted() {
 
 async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
     browser.click_selector(&row_selector("queue", DEEP)).await;
-    browser.test_id("queue-page").await;
+    browser.find_id("queue-page").await;
     let names = zookeeper::wait_for_children(observer, DEEP, 3).await;
     wait_for_rows(browser, "item", &names).await;
     let first = browser.text(&format!("{} .c-preview", row_selector("item", &names[0]))).await;
@@ -79,5 +79,5 @@ async fn measure_new_items(browser: &Browser, observer: &Client) {
             observer.create(&format!("{DEEP}/entry-100-"), b"new", &PERSISTENT_SEQUENTIAL).await.unwrap();
         latencies.push(stopwatch.time_since(stat.ctime, &depth.to_string()).await);
     }
-    assert_prompt("time until an item is in the list of queues", latencies);
+    assert_low_latency("time until an item is in the list of queues", latencies);
 }

@@ -42,9 +42,9 @@ async fn recipe_is_tried_saved_changed_and_removed() {
         assert!(catalogue.contains(&known.recipe.to_string()), "{known:?} is missing");
     }
     // Recipes from the configuration cannot be changed here.
-    let ours = recipe_row("ours");
-    browser.wait_for_text(&ours, "from the configuration").await;
-    assert_eq!(browser.count(&format!("{ours} button")).await, 0);
+    let configured = recipe_row("ours");
+    browser.wait_for_text(&configured, "from the configuration").await;
+    assert_eq!(browser.count(&format!("{configured} button")).await, 0);
 
     replace_text(&browser, "recipe-name", "ours").await;
     replace_text(&browser, "recipe-path", "/app/orders/*").await;
@@ -85,7 +85,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     assert_eq!(saved_recipes(&console).await, []);
     browser.reload().await;
     wait_until_live(&browser).await;
-    browser.find(&ours).await;
+    browser.find(&configured).await;
     assert_eq!(browser.count("[data-testid=declared-row]").await, 1);
     declare_likely_lock(&browser, &console).await;
     browser.close().await;
@@ -131,7 +131,7 @@ fn recipe_row(name: &str) -> String {
 
 async fn saved_recipes(console: &Console) -> Vec<(String, String)> {
     let body: RecipesBody = console.get_json("/recipes").await;
-    let is_kept = |name: &String| body.kept.contains(name);
-    let declared = body.declared.iter().filter(|one| is_kept(&one.name));
-    declared.map(|one| (one.name.clone(), one.path.clone())).collect()
+    let is_saved = |name: &String| body.kept.contains(name);
+    let declared = body.declared.iter().filter(|recipe| is_saved(&recipe.name));
+    declared.map(|recipe| (recipe.name.clone(), recipe.path.clone())).collect()
 }

@@ -33,11 +33,11 @@ async fn released_lock_passes_to_next_waiter() {
     browser.wait_for_text(HOLDER, "ann").await;
     browser.wait_for_texts(WAITER, &["bob", "next"]).await;
     assert_eq!(browser.count(WAITER).await, 2);
-    let held = browser.attribute(HOLDER, "data-path").await.unwrap();
+    let holder = browser.attribute(HOLDER, "data-path").await.unwrap();
 
     browser.click_selector(RELEASE_BUTTON).await;
     let plan = plan_text(&browser).await;
-    assert!(plan.contains(&held) && plan.contains(&sessions[0]), "the deleted znode: {plan}");
+    assert!(plan.contains(&holder) && plan.contains(&sessions[0]), "the deleted znode: {plan}");
     assert!(plan.contains("Gets it nextbob"), "the next holder: {plan}");
     assert!(!browser.is_enabled(EXECUTE).await, "reason and confirmation are missing");
     assert_dialog_fits_screen(&browser).await;
@@ -55,7 +55,7 @@ async fn released_lock_passes_to_next_waiter() {
 
     let audit = confirm_plan(&browser, "stuck since the deployment", "lock").await;
     assert_eq!(kazoo.wait_for_state("bob", ObjectState::Holding).await.session, sessions[1]);
-    assert!(observer.check_stat(&held).await.unwrap().is_none(), "the holder's znode is gone");
+    assert!(observer.check_stat(&holder).await.unwrap().is_none(), "the holder's znode is gone");
     zookeeper::wait_for_children(&observer, LOCK, 2).await;
     let (marker, _) = observer.get_data(&format!("/zooscope/ops/{audit}")).await.unwrap();
     assert_eq!(marker, b"committed");
@@ -82,9 +82,9 @@ async fn assert_dialog_fits_screen(browser: &Browser) {
         );
         assert_eq!(browser.script(&script).await, json!(true), "{part} is visible");
     }
-    let read =
+    let overflow =
         "const read = document.querySelector('.sheet-read'); return read.scrollHeight - read.clientHeight";
-    assert_eq!(browser.script(read).await, json!(0), "the dialog needs no scrolling");
+    assert_eq!(browser.script(overflow).await, json!(0), "the dialog needs no scrolling");
     wait_for_focus(browser, "[data-testid=plan-reason]").await;
 }
 
@@ -119,7 +119,7 @@ async fn release_from_list(browser: &Browser, connect: &str) {
     zookeeper::put(&first, OTHER, b"").await;
     let options = || LockOptions::new(Acls::anyone_all());
     let prefix = || LockPrefix::new_curator(OTHER, "lock-").unwrap();
-    let held = first.lock(prefix(), b"one", options()).await.unwrap();
+    let holder = first.lock(prefix(), b"one", options()).await.unwrap();
     let waiting = tokio::spawn(async move {
         second.lock(prefix(), b"two", options()).await.map(|lock| lock.lock_path().to_owned())
     });
@@ -129,6 +129,6 @@ async fn release_from_list(browser: &Browser, connect: &str) {
     browser.click_selector(&format!("{lock} [data-testid=release-button]")).await;
     confirm_plan(browser, "a library that does not look", "other").await;
     let acquired = waiting.await.unwrap().unwrap();
-    assert_ne!(acquired, held.lock_path());
+    assert_ne!(acquired, holder.lock_path());
     browser.click("plan-close").await;
 }

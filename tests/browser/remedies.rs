@@ -34,8 +34,10 @@ async fn revocable_holder_releases_on_request() {
     let observer = fixture.client().await;
     let lock = "/remedies/listens";
     let mut sessions = Vec::new();
-    for (name, more) in [("listener", json!({"revocable": true, "lets_go": true})), ("plain", json!({}))] {
-        sessions.push(curator.create_client(name, "InterProcessMutex", lock, more).await);
+    for (name, options) in
+        [("listener", json!({"revocable": true, "releases_on_request": true})), ("plain", json!({}))]
+    {
+        sessions.push(curator.create_client(name, "InterProcessMutex", lock, options).await);
     }
     curator.queue_up(&observer, lock, &["listener", "plain"]).await;
 
@@ -48,8 +50,8 @@ async fn revocable_holder_releases_on_request() {
     assert_eq!(browser.count(&format!("{STOP} [aria-label='Copy address']")).await, 1, "{stop}");
     assert_eq!(browser.count(&format!("{STOP} .button")).await, 0, "the console cannot stop clients");
 
-    let ask = format!("{REVOKE} [data-testid=revoke-button]");
-    tab_to(&browser, &ask).await;
+    let revoke_button = format!("{REVOKE} [data-testid=revoke-button]");
+    tab_to(&browser, &revoke_button).await;
     browser.press_key(Key::Enter).await;
     let plan = plan_text(&browser).await;
     assert!(
@@ -66,13 +68,13 @@ async fn revocable_holder_releases_on_request() {
     // The next holder does not support revocation.
     browser.wait_for_attribute(REVOKE, "data-offered", "false").await;
     let reason = browser.wait_for_text(REVOKE, "has data").await;
-    assert!(!browser.is_enabled(&ask).await, "{reason}");
-    let force = browser.text(RELEASE).await;
+    assert!(!browser.is_enabled(&revoke_button).await, "{reason}");
+    let release_text = browser.text(RELEASE).await;
     check_appearance(&browser, "remedies").await;
     browser.click_selector(&format!("{RELEASE} [data-testid=rung-release-button]")).await;
     let plan = plan_text(&browser).await;
-    for reported in [&force, &plan] {
-        assert!(reported.contains("The old holder is not notified"), "effects on the old holder: {reported}");
+    for text in [&release_text, &plan] {
+        assert!(text.contains("The old holder is not notified"), "effects on the old holder: {text}");
     }
     confirm_plan(&browser, "nobody answers", "listens").await;
     assert_eq!(browser.count(GONE).await, 0, "no revocation was requested");
@@ -88,14 +90,14 @@ async fn evict_releases_all_but_excluded_locks() {
     let Some(curator) = fixture.curator().await else { return };
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
-    let session = curator.connect_client("hoarder").await;
+    let session = curator.connect_client("holder").await;
     let paths = ["/remedies/one", "/remedies/two", "/remedies/odd"];
     for path in paths {
-        curator.create("hoarder", path, "InterProcessMutex", path, json!({})).await;
+        curator.create("holder", path, "InterProcessMutex", path, json!({})).await;
         curator.hold(path).await;
     }
-    curator.create_client("heir", "InterProcessMutex", paths[0], json!({})).await;
-    curator.start_acquiring("heir").await;
+    curator.create_client("waiter", "InterProcessMutex", paths[0], json!({})).await;
+    curator.start_acquiring("waiter").await;
     zookeeper::wait_for_children(&observer, paths[0], 2).await;
     // Curator sorts it first, so nobody would acquire the lock after a release.
     zookeeper::put(&observer, "/remedies/odd/0", b"").await;
@@ -116,7 +118,7 @@ async fn evict_releases_all_but_excluded_locks() {
     check_appearance(&browser, "sheet-evict").await;
 
     // A lock acquired during the review makes a new review necessary.
-    curator.create("hoarder", "late", "InterProcessMutex", "/remedies/late", json!({})).await;
+    curator.create("holder", "late", "InterProcessMutex", "/remedies/late", json!({})).await;
     curator.hold("late").await;
     browser.find(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
@@ -124,7 +126,7 @@ async fn evict_releases_all_but_excluded_locks() {
     browser.click("plan-look-again").await;
     browser.wait_until_gone(CHANGED).await;
     confirm_plan(&browser, "its host hangs", session_suffix(&session)).await;
-    curator.wait_for_state("heir", ObjectState::Holding).await;
+    curator.wait_for_state("waiter", ObjectState::Holding).await;
     for (path, left) in [(paths[1], 0), ("/remedies/late", 0), (paths[2], 2)] {
         zookeeper::wait_for_children(&observer, path, left).await;
     }
@@ -142,8 +144,8 @@ async fn stuck_lock_is_cured_from_its_finding() {
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
     let reader = fixture.client().await;
     zookeeper::put(&reader, lock, b"").await;
-    let place = format!("{lock}/{}__rlock__", "5e".repeat(16));
-    create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &place, b"old reader").await;
+    let prefix = format!("{lock}/{}__rlock__", "5e".repeat(16));
+    create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &prefix, b"old reader").await;
     kazoo.create_client("writer", "WriteLock", lock, json!({})).await;
     kazoo.start_acquiring("writer").await;
     let members = zookeeper::wait_for_children(&reader, lock, 2).await;

@@ -3,7 +3,7 @@
 use fantoccini::key::Key;
 use harness::browser::{Browser, BrowserOptions};
 use harness::console::NO_ZOOKEEPER;
-use harness::idp::{Idp, TokenSignature};
+use harness::idp::{IdentityProvider, TokenSignature};
 use harness::user::PASSWORD;
 use harness::{Console, zookeeper};
 use serde_json::Value;
@@ -134,11 +134,11 @@ fn assert_traffic_was_recorded(events: &[Value]) {
     let sent =
         events.iter().any(|event| event["params"]["request"]["postData"].to_string().contains(PASSWORD));
     assert!(sent, "the sign-in request was recorded");
-    let answered = events.iter().any(|event| {
+    let has_cookie = events.iter().any(|event| {
         event["method"] == "Network.responseReceivedExtraInfo"
             && event["params"]["headers"].to_string().contains("zooscope=")
     });
-    assert!(answered, "the response with the cookie was recorded");
+    assert!(has_cookie, "the response with the cookie was recorded");
     assert!(
         events.iter().any(|event| event["method"] == "Network.webSocketFrameReceived"),
         "the stream was recorded"
@@ -149,34 +149,34 @@ fn assert_traffic_was_recorded(events: &[Value]) {
 async fn oidc_sign_in_leaves_no_code_in_browser() {
     let options = BrowserOptions { record_network: true, ..BrowserOptions::default() };
     let Some(browser) = Browser::start_with(options).await else { return };
-    let idp = Idp::start().await;
+    let idp = IdentityProvider::start().await;
     let folder = tempfile::tempdir().unwrap();
     let toml = idp.console_config(folder.path()) + "roles = { admin = ['zk'] }\n";
     let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
     let base = console.url("");
 
     // A user without a role, a forged token, and an unknown state.
-    let go = async |groups: &[&str], signed: TokenSignature| {
+    let sign_in_with = async |groups: &[&str], signature: TokenSignature| {
         browser.open(&format!("{base}/login?back=/c/test/locks")).await;
         let href = browser.find("[data-testid=sign-in-provider]").await.attr("href").await.unwrap().unwrap();
         // The test's provider has no sign-in page, so the test follows the redirects itself.
         let start = format!("fetch({href:?}, {{redirect: 'manual'}}).then(response => done(response.type))");
         assert_eq!(browser.async_script(&start).await, "opaqueredirect");
         let begun = provider_redirect(&browser).await;
-        let asked = harness::idp::AuthorizationRequest::read(&begun);
-        let code = idp.issue_code(&asked, Some(&idp.claims(&asked, "sub-1", groups)), signed);
-        let state = asked.get("state").to_owned();
+        let request = harness::idp::AuthorizationRequest::parse(&begun);
+        let code = idp.issue_code(&request, Some(&idp.claims(&request, "sub-1", groups)), signature);
+        let state = request.get("state").to_owned();
         browser.open(&format!("{base}/oidc/callback?code={code}&state={state}")).await;
-        vec![("the code", code), ("the state", state), ("the nonce", asked.get("nonce").to_owned())]
+        vec![("the code", code), ("the state", state), ("the nonce", request.get("nonce").to_owned())]
     };
-    for (groups, signed, why, expected) in [
+    for (groups, signature, reason, expected) in [
         (vec!["nobody"], TokenSignature::Rsa, "no_role", "no role in this console"),
-        (vec!["zk"], TokenSignature::Foreign, "refused", "rejected the sign-in"),
+        (vec!["zk"], TokenSignature::WrongKey, "refused", "rejected the sign-in"),
     ] {
-        go(&groups, signed).await;
-        let log = browser.wait_for_text("[data-testid=sign-in-why]", expected).await;
-        assert!(log.ends_with('.'), "a full sentence: {log}");
-        assert_eq!(browser.location().await, format!("/login?why={why}"));
+        sign_in_with(&groups, signature).await;
+        let message = browser.wait_for_text("[data-testid=sign-in-why]", expected).await;
+        assert!(message.ends_with('.'), "a full sentence: {message}");
+        assert_eq!(browser.location().await, format!("/login?why={reason}"));
         browser.find("[data-testid=sign-in-provider]").await;
     }
     browser.open(&format!("{base}/oidc/callback?code=x&state=y")).await;
@@ -187,12 +187,12 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
 
     browser.network_events().await;
     browser.clear_console_errors().await;
-    let mut secrets = go(&["zk"], TokenSignature::Rsa).await;
+    let mut secrets = sign_in_with(&["zk"], TokenSignature::Rsa).await;
     assert_eq!(browser.location().await, "/c/test/locks");
     secrets.push(session_id(&browser).await);
-    let (kept, lines) = (browser.stored_data().await, browser.console_lines().await);
+    let (stored, lines) = (browser.stored_data().await, browser.console_lines().await);
     for (name, secret) in &secrets {
-        assert!(secret.len() < 8 || !kept.contains(secret.as_str()), "{name} is stored: {kept}");
+        assert!(secret.len() < 8 || !stored.contains(secret.as_str()), "{name} is stored: {stored}");
         assert!(
             secret.len() < 8 || lines.iter().all(|line| !line.message.contains(secret.as_str())),
             "{name}"

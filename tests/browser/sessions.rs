@@ -29,16 +29,16 @@ async fn session_is_found_opened_and_updated() {
     }
     kazoo.queue_up(&observer, LOCK, &["holder"]).await;
     kazoo.queue_up(&observer, OTHER, &["other holder", "waiter"]).await;
-    let reported = eventually("it holds one and waits for one", TIMEOUT, async || {
+    let body = eventually("it holds one and waits for one", TIMEOUT, async || {
         let found: Vec<ClientSessionBody> =
             fixture.console.get_json(&format!("/clusters/test/sessions?q={session}")).await;
         match found.as_slice() {
-            [one] if one.holds.len() == 1 && one.waits.len() == 1 => Ok(one.clone()),
+            [only] if only.holds.len() == 1 && only.waits.len() == 1 => Ok(only.clone()),
             _ => Err(found),
         }
     })
     .await;
-    assert_eq!((reported.holds[0].as_str(), reported.waits[0].as_str()), (LOCK, OTHER));
+    assert_eq!((body.holds[0].as_str(), body.waits[0].as_str()), (LOCK, OTHER));
 
     open_screen(&browser, &fixture.console, "overview").await;
     browser.type_keys("gs").await;
@@ -48,9 +48,9 @@ async fn session_is_found_opened_and_updated() {
     browser.type_keys(&session).await;
     let row = format!("[data-testid=session-row][data-session='{session}']");
     browser.wait_for_count("[data-testid=session-row]", 1).await;
-    let client = reported.client_info.client.clone().unwrap_or_default();
+    let client = body.client_info.client.clone().unwrap_or_default();
     let shown = browser.wait_for_texts(&row, &["lock", "other"]).await;
-    assert!(shown.contains(reported.identity.as_deref().unwrap_or(&client)), "{shown}");
+    assert!(shown.contains(body.identity.as_deref().unwrap_or(&client)), "{shown}");
     assert!(shown.contains(&client), "{shown}");
     browser.script("document.activeElement.blur()").await;
     browser.type_keys("j").await;

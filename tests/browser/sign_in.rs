@@ -19,9 +19,9 @@ const FROZEN: &str = "[data-testid=frozen]";
 pub(crate) async fn sign_in_returns_to_requested_url() {
     let Some(fixture) = start_with_users("").await else { return };
     let Some(browser) = Browser::start().await else { return };
-    let address = "/c/test/locks?q=b%C3%BCro%20%26%20co&sort=held";
-    browser.open(&fixture.console.url(address)).await;
-    browser.test_id("sign-in-user").await;
+    let url = "/c/test/locks?q=b%C3%BCro%20%26%20co&sort=held";
+    browser.open(&fixture.console.url(url)).await;
+    browser.find_id("sign-in-user").await;
     let page = browser.text("body").await;
     assert!(
         !page.contains(env!("CARGO_PKG_VERSION")) && !page.contains("vic"),
@@ -42,8 +42,8 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
         browser
             .wait_for("the password has the focus, and is empty", async || {
                 has_focus(&browser, "[data-testid=sign-in-password]").await?;
-                let left = browser.script("return document.activeElement.value").await;
-                if left == json!("") { Ok(()) } else { Err(left.to_string()) }
+                let value = browser.script("return document.activeElement.value").await;
+                if value == json!("") { Ok(()) } else { Err(value.to_string()) }
             })
             .await;
         if user == "ann" {
@@ -55,14 +55,14 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
 
     sign_in(&browser, "ann").await;
     wait_until_live(&browser).await;
-    assert_eq!(browser.location().await, address);
+    assert_eq!(browser.location().await, url);
     browser.wait_for_text("[data-testid=person]", "ann").await;
 
     browser.click("person").await;
     browser.click("sign-out").await;
     browser.find(SIGN_IN_PAGE).await;
     browser.clear_console_errors().await;
-    browser.open(&fixture.console.url(address)).await;
+    browser.open(&fixture.console.url(url)).await;
     browser.find(SIGN_IN_PAGE).await;
     browser.clear_console_errors().await;
     browser.close().await;
@@ -174,7 +174,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     // Wait until the sign-in is older than the policy allows.
     tokio::time::sleep(std::time::Duration::from_secs(11).saturating_sub(signed_in.elapsed())).await;
     browser.click("plan-execute").await;
-    browser.test_id("plan-prove").await;
+    browser.find_id("plan-prove").await;
     browser.fill("prove-password", "not it").await;
     browser.click("prove-execute").await;
     browser.wait_until_text("[data-testid=prove] [role=alert]", "the reason", |text| text.len() > 10).await;
@@ -195,8 +195,8 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
 #[tokio::test]
 async fn user_ends_own_sessions_elsewhere() {
     let Some(fixture) = start_with_users("").await else { return };
-    let (Some(here), Some(lost)) = (Browser::start().await, Browser::start().await) else { return };
-    for browser in [&here, &lost] {
+    let (Some(here), Some(other)) = (Browser::start().await, Browser::start().await) else { return };
+    for browser in [&here, &other] {
         open_as(browser, &fixture.console, "ann", "locks").await;
     }
     here.click("person").await;
@@ -206,26 +206,31 @@ async fn user_ends_own_sessions_elsewhere() {
     let current = here.attributes(rows, "data-current").await;
     assert_eq!(current.iter().filter(|current| *current == "true").count(), 1, "{current:?}");
     assert_eq!(current.len(), 2);
-    let own = here.text(&format!("{rows}[data-current=true]")).await;
-    assert!(own.contains("this browser") && own.contains("127.0.0.1") && own.contains("Chrome"), "{own}");
+    let current_row = here.text(&format!("{rows}[data-current=true]")).await;
+    assert!(
+        current_row.contains("this browser")
+            && current_row.contains("127.0.0.1")
+            && current_row.contains("Chrome"),
+        "{current_row}"
+    );
     check_appearance(&here, "sign-ins").await;
 
     here.click_selector(&format!("{rows}[data-current=false] [data-testid=end-session]")).await;
-    lost.find(SIGN_IN_PAGE).await;
-    lost.clear_console_errors().await;
+    other.find(SIGN_IN_PAGE).await;
+    other.clear_console_errors().await;
     here.wait_for_count(rows, 1).await;
     assert_eq!(here.count("[data-testid=end-other-sessions]").await, 0, "there are no other sessions");
 
-    sign_in(&lost, "ann").await;
-    wait_until_live(&lost).await;
+    sign_in(&other, "ann").await;
+    wait_until_live(&other).await;
     here.press_key(Key::Escape).await;
     here.wait_until_gone("[data-testid=sign-ins-dialog]").await;
     here.click("person").await;
     here.click("sign-ins-button").await;
     here.click("end-other-sessions").await;
-    lost.find(SIGN_IN_PAGE).await;
-    lost.clear_console_errors().await;
-    lost.close().await;
+    other.find(SIGN_IN_PAGE).await;
+    other.clear_console_errors().await;
+    other.close().await;
     wait_until_live(&here).await;
     here.close().await;
 }

@@ -8,7 +8,7 @@ use zookeeper_client::Client;
 
 use crate::FIXTURE;
 use crate::helpers::{
-    assert_prompt, has_focus, open_screen, row_paths, row_selector, short_pause, tab_to, wait_for_focus,
+    assert_low_latency, has_focus, open_screen, row_paths, row_selector, short_pause, tab_to, wait_for_focus,
     wait_for_rows,
 };
 
@@ -57,7 +57,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
         let (stat, _) = client.create(&path, b"", &PERSISTENT).await.unwrap();
         latencies.push(stopwatch.time_since(stat.ctime, &path).await);
     }
-    assert_prompt("time until a znode is in the tree", latencies);
+    assert_low_latency("time until a znode is in the tree", latencies);
     toggle(browser, "/tree").await;
     browser.wait_until_gone(&row_selector("tree", "/tree/one")).await;
 }
@@ -82,9 +82,9 @@ async fn check_html_is_text(browser: &Browser, client: &Client) {
     let data = "<script>window.harmed=1</script><img src=x onerror=\"window.harmed=1\">";
     zookeeper::put(client, &format!("/html/{name}"), data.as_bytes()).await;
     toggle(browser, "/html").await;
-    let stranger = format!("{ROWS}[data-path^='/html/']");
-    browser.wait_for_text(&stranger, name).await;
-    browser.click_selector(&stranger).await;
+    let row = format!("{ROWS}[data-path^='/html/']");
+    browser.wait_for_text(&row, name).await;
+    browser.click_selector(&row).await;
     browser.wait_for_text(PANEL, data).await;
     short_pause().await;
     assert_eq!(browser.script("return window.harmed ?? null").await, Value::Null, "a script ran");
@@ -100,20 +100,20 @@ async fn check_large_directory(browser: &Browser) {
     assert!(rows < 200, "{rows} rows in the page");
     let size = browser.attribute(&row_selector("tree", "/big/n000000"), "aria-setsize").await;
     assert_eq!(size.as_deref(), Some("100000"));
-    for (share, what) in [(1.0, "the end"), (0.5, "the middle"), (0.0, "the beginning")] {
+    for (fraction, what) in [(1.0, "the end"), (0.5, "the middle"), (0.0, "the beginning")] {
         let scroll = format!(
-            "const rows = document.querySelector('.rows.t-tree'); rows.scrollTop = rows.scrollHeight * {share}"
+            "const rows = document.querySelector('.rows.t-tree'); rows.scrollTop = rows.scrollHeight * {fraction}"
         );
         browser.script(&scroll).await;
-        let part = (share * CHILDREN as f64) as usize / 1_000;
+        let thousands = (fraction * CHILDREN as f64) as usize / 1_000;
         browser
             .wait_for(&format!("the rows at {what}"), async || {
-                let near = |path: &String| {
+                let is_near = |path: &String| {
                     let number = path.strip_prefix("/big/n").and_then(|number| number.parse::<usize>().ok());
-                    number.is_some_and(|number| (number + 500) / 1_000 == part)
+                    number.is_some_and(|number| (number + 500) / 1_000 == thousands)
                 };
                 let rows = row_paths(browser, "tree").await;
-                if rows.len() < 200 && rows.iter().any(near) { Ok(()) } else { Err(rows) }
+                if rows.len() < 200 && rows.iter().any(is_near) { Ok(()) } else { Err(rows) }
             })
             .await;
         if what == "the end" {

@@ -18,26 +18,26 @@ use crate::helpers::{
 
 /// Returns scripts that ran, elements that were injected, and invisible characters.
 const FIND_PROBLEMS: &str = r#"
-    const wrong = [];
-    if (window.harmed) wrong.push("a script ran");
-    if (({}).polluted !== undefined || Object.keys(Object.prototype).length) wrong.push("every object was changed");
-    for (const line of window.forbidden) wrong.push(`forbidden: ${line}`);
-    const foreign = "[data-evil], x-evil, img, iframe, object, embed, base, math, details[ontoggle], plaintext, xmp, frame, meta[http-equiv], form[action*=evil]";
-    for (const element of document.querySelectorAll(foreign)) wrong.push(`an element of theirs: ${element.outerHTML.slice(0, 200)}`);
+    const problems = [];
+    if (window.harmed) problems.push("a script ran");
+    if (({}).polluted !== undefined || Object.keys(Object.prototype).length) problems.push("every object was changed");
+    for (const line of window.cspViolations) problems.push(`forbidden: ${line}`);
+    const injected = "[data-evil], x-evil, img, iframe, object, embed, base, math, details[ontoggle], plaintext, xmp, frame, meta[http-equiv], form[action*=evil]";
+    for (const element of document.querySelectorAll(injected)) problems.push(`an element of theirs: ${element.outerHTML.slice(0, 200)}`);
     // Uses the browser's own Unicode tables.
     const hidden = /(?![\n\r\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
-    const look = (where, text) => { if (hidden.test(text)) wrong.push(`it hides in ${where}: ${JSON.stringify(text.slice(0, 200))}`); };
-    look("the title", document.title);
+    const check = (where, text) => { if (hidden.test(text)) problems.push(`it hides in ${where}: ${JSON.stringify(text.slice(0, 200))}`); };
+    check("the title", document.title);
     const texts = document.createTreeWalker(document.documentElement, NodeFilter.SHOW_TEXT);
-    while (texts.nextNode()) look(`<${texts.currentNode.parentElement?.localName} class="${texts.currentNode.parentElement?.className}">`, texts.currentNode.data);
+    while (texts.nextNode()) check(`<${texts.currentNode.parentElement?.localName} class="${texts.currentNode.parentElement?.className}">`, texts.currentNode.data);
     for (const element of document.querySelectorAll("*")) {
         for (const {name, value} of element.attributes) {
-            if (name.startsWith("on")) wrong.push(`an attribute of theirs: ${name}`);
-            if (name === "title" || name === "placeholder" || name === "alt" || name.startsWith("aria-")) look(`${name} of <${element.localName}>`, value);
-            if (["href", "src", "action"].includes(name) && !/^(\/|#|https?:)/.test(value)) wrong.push(`an address of theirs: ${value.slice(0, 200)}`);
+            if (name.startsWith("on")) problems.push(`an attribute of theirs: ${name}`);
+            if (name === "title" || name === "placeholder" || name === "alt" || name.startsWith("aria-")) check(`${name} of <${element.localName}>`, value);
+            if (["href", "src", "action"].includes(name) && !/^(\/|#|https?:)/.test(value)) problems.push(`an address of theirs: ${value.slice(0, 200)}`);
         }
     }
-    return wrong.slice(0, 20);"#;
+    return problems.slice(0, 20);"#;
 
 /// Navigates without loading the page.
 const NAVIGATE: &str =
@@ -47,8 +47,8 @@ async fn assert_harmless(browser: &Browser, what: &str) {
     assert_eq!(browser.script(FIND_PROBLEMS).await, json!([]), "{what}");
 }
 
-async fn navigate(browser: &Browser, address: &str) {
-    browser.client().execute(NAVIGATE, vec![json!(address)]).await.unwrap();
+async fn navigate(browser: &Browser, url: &str) {
+    browser.client().execute(NAVIGATE, vec![json!(url)]).await.unwrap();
 }
 
 async fn wait_for_drawing(browser: &Browser) {
@@ -62,14 +62,14 @@ async fn scroll_through(browser: &Browser, what: &str) -> usize {
         wait_for_drawing(browser).await;
         assert_harmless(browser, what).await;
         seen.extend(browser.attributes("[data-path]", "data-path").await);
-        let more = "const list = [...document.querySelectorAll('main *')].filter(element =>
+        let scroll_down = "const list = [...document.querySelectorAll('main *')].filter(element =>
                 element.scrollHeight > element.clientHeight + 2 && ['auto', 'scroll'].includes(getComputedStyle(element).overflowY))
                 .sort((a, b) => b.scrollHeight - a.scrollHeight)[0];
             if (!list) return false;
             const before = list.scrollTop;
             list.scrollTop += list.clientHeight * 0.8;
             return list.scrollTop > before;";
-        if browser.script(more).await != json!(true) {
+        if browser.script(scroll_down).await != json!(true) {
             return seen.len();
         }
     }
@@ -89,18 +89,18 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
     for directory in ["/hostile", "/hostile/tree", "/hostile/data", "/hostile/locks"] {
         client.mkdir(directory, &PERSISTENT).await.unwrap();
     }
-    for (place, text) in texts.iter().enumerate() {
+    for (index, text) in texts.iter().enumerate() {
         let id = AuthId::new("digest", &format!("x:{}", text.replace([':', '\0'], "_")));
         let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, id)];
         let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
-        client.create(&format!("/hostile/data/n{place:03}"), text.as_bytes(), &mode).await.unwrap();
+        client.create(&format!("/hostile/data/n{index:03}"), text.as_bytes(), &mode).await.unwrap();
     }
-    for (place, name) in names.iter().enumerate() {
+    for (index, name) in names.iter().enumerate() {
         client.create(&format!("/hostile/tree/{name}"), name.as_bytes(), &PERSISTENT).await.unwrap();
         let lock = format!("/hostile/locks/{name}");
         client.create(&lock, b"", &PERSISTENT).await.unwrap();
-        let identity = &texts[place % texts.len()];
-        let contender = format!("{lock}/{place:032x}__lock__0000000000");
+        let identity = &texts[index % texts.len()];
+        let contender = format!("{lock}/{index:032x}__lock__0000000000");
         client.create(&contender, identity.as_bytes(), &EPHEMERAL).await.unwrap();
     }
     names
@@ -123,10 +123,10 @@ async fn untrusted_text_is_harmless_on_every_screen() {
     let seen = scroll_through(&browser, "the tree").await;
     assert!(seen > names.len(), "{seen} of {} rows were checked", names.len());
 
-    for (place, text) in untrusted_strings().iter().enumerate() {
-        let path = format!("/hostile/data/n{place:03}");
+    for (index, text) in untrusted_strings().iter().enumerate() {
+        let path = format!("/hostile/data/n{index:03}");
         navigate(&browser, &format!("/c/test/tree?path={}", encode_query(&path))).await;
-        let name = format!("n{place:03}");
+        let name = format!("n{index:03}");
         browser.wait_for_text(".crumbs", &name).await;
         browser.wait_for_text("[data-testid=node-panel]", "Access").await;
         assert_harmless(&browser, &format!("{path}: {text:?}")).await;
@@ -137,8 +137,8 @@ async fn untrusted_text_is_harmless_on_every_screen() {
         wait_for_drawing(&browser).await;
         assert_harmless(&browser, &format!("the znode {name:?}")).await;
     }
-    for (place, name) in names.iter().enumerate() {
-        open_lock(&browser, place, name).await;
+    for (index, name) in names.iter().enumerate() {
+        open_lock(&browser, index, name).await;
         assert_harmless(&browser, &format!("the lock {name:?}")).await;
     }
     let screens = "locks overview events sessions waits findings queues recipes approvals audit";
@@ -153,10 +153,10 @@ async fn untrusted_text_is_harmless_on_every_screen() {
     browser.close().await;
 }
 
-async fn open_lock(browser: &Browser, place: usize, name: &str) {
+async fn open_lock(browser: &Browser, index: usize, name: &str) {
     let path = encode_query(&format!("/hostile/locks/{name}"));
     navigate(browser, &format!("/c/test/lock?path={path}")).await;
-    browser.find(&format!("[data-testid=holder][data-path*='{place:032x}__lock__']")).await;
+    browser.find(&format!("[data-testid=holder][data-path*='{index:032x}__lock__']")).await;
 }
 
 async fn expand(browser: &Browser, path: &str) {
@@ -170,12 +170,12 @@ async fn expand(browser: &Browser, path: &str) {
 /// Uses the test strings as reasons, which the audit log and the freeze banner show.
 async fn write_untrusted_reasons(console: &Console) {
     let bob = console.sign_in("bob").await;
-    let fits = |text: &&String| (3..=500).contains(&text.trim().chars().count());
+    let is_valid_reason = |text: &&String| (3..=500).contains(&text.trim().chars().count());
     let texts = untrusted_strings();
-    let reasons: Vec<&String> = texts.iter().filter(fits).collect();
+    let reasons: Vec<&String> = texts.iter().filter(is_valid_reason).collect();
     assert!(reasons.len() > 150);
-    for (place, reason) in reasons.iter().enumerate() {
-        let reply = bob.post("/freeze", &json!({"on": place % 2 == 0, "reason": reason})).await;
+    for (index, reason) in reasons.iter().enumerate() {
+        let reply = bob.post("/freeze", &json!({"on": index % 2 == 0, "reason": reason})).await;
         assert_eq!(reply.status, 200, "{reason:?}: {}", reply.text);
     }
     bob.post("/freeze", &json!({"on": true, "reason": "<b data-evil>x</b>\u{202e}pots"})).await;
@@ -185,8 +185,8 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
     let bob = fixture.console.sign_in("bob").await;
     assert_eq!(bob.post("/freeze", &json!({"on": false, "reason": "go on"})).await.status, 200);
     open_screen(browser, &fixture.console, "locks").await;
-    for (place, name) in names.iter().enumerate().step_by(7) {
-        open_lock(browser, place, name).await;
+    for (index, name) in names.iter().enumerate().step_by(7) {
+        open_lock(browser, index, name).await;
         browser.click_selector(RELEASE_BUTTON).await;
         plan_text(browser).await;
         browser.fill("plan-reason", "<b data-evil>x</b>").await;
@@ -208,12 +208,12 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
 
 /// Names such as `__proto__` are ordinary text.
 async fn check_prototype_names(browser: &Browser) {
-    for (place, text) in untrusted_strings()
+    for (index, text) in untrusted_strings()
         .iter()
         .enumerate()
         .filter(|(_, text)| text.contains("__proto__") || text.contains("constructor"))
     {
-        navigate(browser, &format!("/c/test/tree?path=/hostile/data/n{place:03}")).await;
+        navigate(browser, &format!("/c/test/tree?path=/hostile/data/n{index:03}")).await;
         let key = if text.contains("__proto__") { "__proto__" } else { "constructor" };
         browser.wait_for_text("[data-testid=node-panel] pre", key).await;
         assert_harmless(browser, text).await;
@@ -289,9 +289,9 @@ async fn injected_script_does_not_run() {
         ),
     ];
     for (what, attempt) in attempts {
-        let tried =
+        let script =
             format!("try {{ {attempt}; return 'nobody minded' }} catch (error) {{ return error.name }}");
-        let result = browser.script(&tried).await;
+        let result = browser.script(&script).await;
         assert!(["TypeError", "EvalError"].contains(&result.as_str().unwrap()), "{what}: {result}");
     }
     let inline = "
@@ -309,10 +309,10 @@ async fn injected_script_does_not_run() {
     browser.script(inline).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert_eq!(browser.script("return window.harmed ?? null").await, Value::Null, "no script ran");
-    let forbidden = browser.csp_violations().await.join("\n");
+    let violations = browser.csp_violations().await.join("\n");
     assert!(
-        forbidden.contains("require-trusted-types-for") && forbidden.contains("script-src"),
-        "{forbidden}"
+        violations.contains("require-trusted-types-for") && violations.contains("script-src"),
+        "{violations}"
     );
     // The site's own markup is allowed.
     let plain =
@@ -328,7 +328,7 @@ async fn lookalike_name_does_not_confirm_plan() {
     let Some(fixture) = start_with_users("").await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    // Without escaping it would look like `payments`.
+    // Without escaping it would check like `payments`.
     let (queue, name) = ("/spoof/pay\u{202e}stnem\u{202c}", "pay\\u{202e}stnem\\u{202c}");
     kazoo.create_client("q", "Queue", queue, json!({})).await;
     kazoo.put("q", "one").await;

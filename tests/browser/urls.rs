@@ -21,7 +21,7 @@ const SCREEN_STATE: &str = "
             panel => panel.dataset.testid),
         current: texts('[aria-current=page]', link => link.getAttribute('href')),
         title: document.title,
-        bones: document.querySelectorAll('main .skeleton, main .bone').length,
+        placeholders: document.querySelectorAll('main .skeleton, main .bone').length,
     })";
 
 #[tokio::test]
@@ -56,19 +56,19 @@ async fn url_restores_its_screen() {
         ("incidents", "incidents-page"),
         ("recipes", "recipes-page"),
     ] {
-        let address = fixture.console.url(&format!("/c/test/{screen}"));
-        browser.open(&address).await;
+        let url = fixture.console.url(&format!("/c/test/{screen}"));
+        browser.open(&url).await;
         let first = stable_screen_state(&browser, expected).await;
-        let place = browser.location().await;
+        let location = browser.location().await;
         // If the page has rewritten its URL, the new one must work too.
-        if fixture.console.url(&place) != address {
+        if fixture.console.url(&location) != url {
             browser.open("about:blank").await;
-            browser.open(&fixture.console.url(&place)).await;
+            browser.open(&fixture.console.url(&location)).await;
             assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
         }
         browser.reload().await;
         assert_eq!(stable_screen_state(&browser, expected).await, first, "{screen}");
-        assert_eq!(browser.location().await, place, "the address stays");
+        assert_eq!(browser.location().await, location, "the address stays");
         let link = ".bar [aria-label='Copy link to this page']";
         assert_eq!(browser.count(link).await, 1, "{screen} has a link button");
     }
@@ -93,10 +93,11 @@ async fn stable_screen_state(browser: &Browser, expected: &str) -> String {
         .wait_for(&format!("the page contains {expected}"), async || {
             // The parts of a screen arrive one after the other.
             tokio::time::sleep(Duration::from_millis(200)).await;
-            let now: String = browser.script_as(SCREEN_STATE).await;
-            let same = std::mem::replace(&mut before, now.clone()) == now;
-            let complete = now.contains("\"bones\":0") && expected.split('|').any(|text| now.contains(text));
-            if same && complete { Ok(now) } else { Err(now) }
+            let state: String = browser.script_as(SCREEN_STATE).await;
+            let is_stable = std::mem::replace(&mut before, state.clone()) == state;
+            let complete =
+                state.contains("\"placeholders\":0") && expected.split('|').any(|text| state.contains(text));
+            if is_stable && complete { Ok(state) } else { Err(state) }
         })
         .await
 }

@@ -76,7 +76,7 @@ async fn znode_is_created_in_each_width() {
     browser.find("[data-testid=znode-create]:enabled").await;
     check_appearance(&browser, "znode-menu").await;
     browser.click("znode-create").await;
-    browser.test_id("create-name").await;
+    browser.find_id("create-name").await;
     check_appearance(&browser, "create").await;
     browser.close().await;
 }

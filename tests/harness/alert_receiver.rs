@@ -19,7 +19,7 @@ impl AlertReceiver {
     pub async fn start(port: u16) -> Self {
         let receiver = Self::default();
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
-        let router = Router::new().fallback(keep_request).with_state(receiver.clone());
+        let router = Router::new().fallback(record_request).with_state(receiver.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         receiver
     }
@@ -37,7 +37,11 @@ impl AlertReceiver {
     }
 }
 
-async fn keep_request(State(receiver): State<AlertReceiver>, headers: HeaderMap, body: String) -> StatusCode {
+async fn record_request(
+    State(receiver): State<AlertReceiver>,
+    headers: HeaderMap,
+    body: String,
+) -> StatusCode {
     receiver.0.lock().push((headers, body));
     StatusCode::NO_CONTENT
 }

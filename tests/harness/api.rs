@@ -204,9 +204,9 @@ impl ApiClient {
 
     pub async fn wait_for_znode(&self, path: &str) -> Node {
         // `node` reads ZooKeeper itself, `children` the mirror.
-        let address = format!("/clusters/{CLUSTER}/children?limit=1&path={}", encode_query(path));
+        let url = format!("/clusters/{CLUSTER}/children?limit=1&path={}", encode_query(path));
         eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
-            self.get_optional::<Page<Child>>(&address).await.ok_or(())?;
+            self.get_optional::<Page<Child>>(&url).await.ok_or(())?;
             self.node(path).await.ok_or(())
         })
         .await
@@ -221,18 +221,17 @@ impl ApiClient {
     pub async fn wait_for_version(&self, path: &str, version: i32) {
         let (parent, name) = path.rsplit_once('/').expect("an absolute path");
         let parent = if parent.is_empty() { "/" } else { parent };
-        let address = format!("/clusters/{CLUSTER}/children?limit=10000&path={}", encode_query(parent));
+        let url = format!("/clusters/{CLUSTER}/children?limit=10000&path={}", encode_query(parent));
         let has_version = |child: &Child| child.name == name && child.version == version;
-        self.wait_for_json(&address, |page: &Page<Child>| page.items.iter().any(has_version)).await;
+        self.wait_for_json(&url, |page: &Page<Child>| page.items.iter().any(has_version)).await;
     }
 
     pub async fn children(&self, path: &str) -> Vec<Child> {
         let mut rows = Vec::new();
         let mut after = String::new();
         loop {
-            let address =
-                format!("/clusters/{CLUSTER}/children?limit=10000&path={}{after}", encode_query(path));
-            let page: Page<Child> = self.get_json(&address).await;
+            let url = format!("/clusters/{CLUSTER}/children?limit=10000&path={}{after}", encode_query(path));
+            let page: Page<Child> = self.get_json(&url).await;
             rows.extend(page.items);
             match page.next {
                 Some(next) => after = format!("&after={}", encode_query(&next)),
@@ -282,18 +281,18 @@ impl ApiClient {
     /// Plans and executes an action, which must succeed.
     pub async fn execute_action(&self, action: &Action) -> (Plan, ExecutionResult) {
         let plan = self.plan(action).await.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
-        let executed = self.execute_plan(&plan, &plan.digest[..32]).await;
-        let executed = executed.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
-        assert_eq!(executed.outcome, Outcome::Done, "{action:?}: {:?}", executed.refusal);
-        (plan, executed)
+        let result = self.execute_plan(&plan, &plan.digest[..32]).await;
+        let result = result.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
+        assert_eq!(result.outcome, Outcome::Done, "{action:?}: {:?}", result.refusal);
+        (plan, result)
     }
 
     pub async fn plan_bulk(&self, request: &impl Serialize) -> ApiResult<BulkPlan> {
         self.post(&format!("/clusters/{CLUSTER}/bulk"), request).await.result()
     }
 
-    pub async fn start_bulk(&self, digest: &str, execute: &ExecuteRequest) -> ApiResult<BulkProgress> {
-        self.post(&format!("/clusters/{CLUSTER}/bulk/{digest}/execute"), execute).await.result()
+    pub async fn start_bulk(&self, digest: &str, body: &ExecuteRequest) -> ApiResult<BulkProgress> {
+        self.post(&format!("/clusters/{CLUSTER}/bulk/{digest}/execute"), body).await.result()
     }
 
     pub async fn bulk(&self, digest: &str) -> BulkProgress {

@@ -100,7 +100,7 @@ impl Browser {
     }
 
     /// Waits for the element with this `data-testid`.
-    pub async fn test_id(&self, id: &str) -> Element {
+    pub async fn find_id(&self, id: &str) -> Element {
         self.find(&format!("[data-testid=\"{id}\"]")).await
     }
 
@@ -140,7 +140,7 @@ impl Browser {
     /// Replaces the text of the field with this `data-testid`. Retries if the page replaces the field.
     pub async fn fill(&self, id: &str, text: &str) {
         self.wait_for(&format!("{id} accepts text"), async || {
-            let element = self.test_id(id).await;
+            let element = self.find_id(id).await;
             element.clear().await?;
             element.send_keys(text).await
         })
@@ -203,15 +203,15 @@ impl Browser {
 
     /// Saves a screenshot as `NAME.png` in `ZOOSCOPE_SHOTS` or `target/shots`. Finishes animations first.
     pub async fn screenshot(&self, name: &str) -> PathBuf {
-        let finish = "document.getAnimations().filter(one => one.effect.getTiming().iterations !== Infinity)
-            .forEach(one => one.finish())";
+        let finish = "document.getAnimations().filter(animation => animation.effect.getTiming().iterations !== Infinity)
+            .forEach(animation => animation.finish())";
         self.client.execute(finish, Vec::new()).await.ok();
         let directory = std::env::var_os("ZOOSCOPE_SHOTS")
             .map_or_else(|| crate::requirements::package_file("../target/shots"), PathBuf::from);
         let path = directory.join(format!("{name}.png"));
-        let picture = self.client.screenshot().await.expect("a screenshot");
+        let png = self.client.screenshot().await.expect("a screenshot");
         std::fs::create_dir_all(&directory).expect("a directory for screenshots");
-        std::fs::write(&path, picture).expect("the screenshot is saved");
+        std::fs::write(&path, png).expect("the screenshot is saved");
         path
     }
 
@@ -231,19 +231,19 @@ impl Browser {
     /// Fails if the page logged errors.
     pub async fn close(self) {
         self.console_lines().await;
-        let severe = self.console_errors.lock().clone();
-        let address = self.client.current_url().await;
-        if !severe.is_empty() {
-            self.fail(&format!("errors on the console at {address:?}: {severe:#?}")).await;
+        let errors = self.console_errors.lock().clone();
+        let url = self.client.current_url().await;
+        if !errors.is_empty() {
+            self.fail(&format!("errors on the console at {url:?}: {errors:#?}")).await;
         }
         self.client.close().await.expect("the browser closes");
     }
 
     /// Saves a screenshot and panics.
-    async fn fail(&self, why: &str) -> ! {
+    async fn fail(&self, message: &str) -> ! {
         let test = std::thread::current().name().unwrap_or("test").replace("::", "-");
-        let shot = self.screenshot(&format!("failed-{test}")).await;
+        let path = self.screenshot(&format!("failed-{test}")).await;
         let lines = self.console_lines().await;
-        panic!("{why}\nscreenshot: {}\nthe browser's console: {lines:#?}", shot.display());
+        panic!("{message}\nscreenshot: {}\nthe browser's console: {lines:#?}", path.display());
     }
 }

@@ -129,8 +129,8 @@ impl Console {
     }
 
     /// Stops the console when it reaches a failpoint for the nth time. Release builds have no failpoints.
-    pub fn arm_failpoint(&self, point: &str, time: u32) {
-        std::fs::write(self.directory.path().join("arm"), format!("{point} {time}")).expect("a file");
+    pub fn arm_failpoint(&self, point: &str, nth: u32) {
+        std::fs::write(self.directory.path().join("arm"), format!("{point} {nth}")).expect("a file");
     }
 
     pub fn arm_panic_failpoint(&self, point: &str) {

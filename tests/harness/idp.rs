@@ -24,7 +24,7 @@ pub const CLIENT_SECRET: &str = "the-console's-own-secret";
 
 /// Ends with the runtime that started it.
 #[derive(Debug, Clone)]
-pub struct Idp {
+pub struct IdentityProvider {
     pub issuer: String,
     inner: Arc<Inner>,
 }
@@ -38,12 +38,12 @@ struct Inner {
 struct Keys {
     rsa: RsaKeyPair,
     ed25519: Ed25519KeyPair,
-    foreign: RsaKeyPair,
+    wrong_rsa: RsaKeyPair,
 }
 
 /// Shared, because generating RSA keys takes seconds.
 static KEYS: LazyLock<Keys> =
-    LazyLock::new(|| Keys { rsa: rsa_key(), ed25519: ed25519_key(), foreign: rsa_key() });
+    LazyLock::new(|| Keys { rsa: rsa_key(), ed25519: ed25519_key(), wrong_rsa: rsa_key() });
 
 #[derive(Debug, Clone)]
 struct Grant {
@@ -62,21 +62,21 @@ pub enum TokenSignature {
     Rsa,
     Ed25519,
     /// With a key that is not the provider's, but has the id of one that is.
-    Foreign,
+    WrongKey,
     /// With an unknown key id.
-    Unknown,
+    UnknownKeyId,
     /// With HS256, using the provider's public key as the secret.
-    Confused,
+    HmacWithPublicKey,
     /// With HS256, using the client secret.
-    Shared,
+    HmacWithClientSecret,
     /// `alg` is `none`.
-    Nothing,
+    Unsigned,
     /// Signed correctly, then changed.
     Tampered,
 }
 
 impl AuthorizationRequest {
-    pub fn read(location: &str) -> Self {
+    pub fn parse(location: &str) -> Self {
         let url = reqwest::Url::parse(location).expect("a URL");
         Self { parameters: url.query_pairs().into_owned().collect() }
     }
@@ -86,7 +86,7 @@ impl AuthorizationRequest {
     }
 }
 
-impl Idp {
+impl IdentityProvider {
     pub async fn start() -> Self {
         // Otherwise the console's first request could time out.
         LazyLock::force(&KEYS);
@@ -112,10 +112,10 @@ impl Idp {
     }
 
     /// The claims of a valid id token.
-    pub fn claims(&self, asked: &AuthorizationRequest, subject: &str, groups: &[&str]) -> Value {
+    pub fn claims(&self, request: &AuthorizationRequest, subject: &str, groups: &[&str]) -> Value {
         let now = zooscope::clock::now().0 / 1_000;
         json!({
-            "iss": self.issuer, "aud": CLIENT_ID, "sub": subject, "nonce": asked.get("nonce"), "iat": now, "exp": now + 300,
+            "iss": self.issuer, "aud": CLIENT_ID, "sub": subject, "nonce": request.get("nonce"), "iat": now, "exp": now + 300,
             "auth_time": now, "groups": groups, "preferred_username": subject,
         })
     }
@@ -123,14 +123,14 @@ impl Idp {
     /// Issues a code for a token with these claims. With `None` the response contains no token.
     pub fn issue_code(
         &self,
-        asked: &AuthorizationRequest,
+        request: &AuthorizationRequest,
         claims: Option<&Value>,
-        signed: TokenSignature,
+        method: TokenSignature,
     ) -> String {
-        let token = claims.map(|claims| self.sign(claims, signed));
+        let token = claims.map(|claims| self.sign(claims, method));
         let mut grants = self.inner.grants.lock();
         let code = format!("code-{}", grants.len());
-        grants.insert(code.clone(), Grant { challenge: asked.get("code_challenge").to_owned(), token });
+        grants.insert(code.clone(), Grant { challenge: request.get("code_challenge").to_owned(), token });
         code
     }
 
@@ -147,38 +147,38 @@ impl Idp {
         *self.inner.key_requests.lock()
     }
 
-    pub fn sign(&self, claims: &Value, signed: TokenSignature) -> String {
-        let (alg, kid) = match signed {
-            TokenSignature::Rsa | TokenSignature::Foreign | TokenSignature::Tampered => ("RS256", "rsa"),
+    pub fn sign(&self, claims: &Value, method: TokenSignature) -> String {
+        let (alg, kid) = match method {
+            TokenSignature::Rsa | TokenSignature::WrongKey | TokenSignature::Tampered => ("RS256", "rsa"),
             TokenSignature::Ed25519 => ("EdDSA", "ed25519"),
-            TokenSignature::Unknown => ("RS256", "nobody-s"),
-            TokenSignature::Confused | TokenSignature::Shared => ("HS256", "rsa"),
-            TokenSignature::Nothing => ("none", "rsa"),
+            TokenSignature::UnknownKeyId => ("RS256", "unknown"),
+            TokenSignature::HmacWithPublicKey | TokenSignature::HmacWithClientSecret => ("HS256", "rsa"),
+            TokenSignature::Unsigned => ("none", "rsa"),
         };
-        let part = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
+        let encode = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
         let header = json!({"alg": alg, "kid": kid, "typ": "JWT", "jku": "http://127.0.0.1:1/keys"});
-        let text = format!("{}.{}", part(&header), part(claims));
+        let text = format!("{}.{}", encode(&header), encode(claims));
         let rsa = |pair: &RsaKeyPair| {
             let mut signature = vec![0; pair.public().modulus_len()];
             pair.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), text.as_bytes(), &mut signature)
                 .expect("it signs");
             signature
         };
-        let shared = |key: &[u8]| {
+        let hs256 = |key: &[u8]| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes()).as_ref().to_vec()
         };
-        let signature = match signed {
+        let signature = match method {
             TokenSignature::Rsa | TokenSignature::Tampered => rsa(&KEYS.rsa),
-            TokenSignature::Foreign | TokenSignature::Unknown => rsa(&KEYS.foreign),
+            TokenSignature::WrongKey | TokenSignature::UnknownKeyId => rsa(&KEYS.wrong_rsa),
             TokenSignature::Ed25519 => KEYS.ed25519.sign(text.as_bytes()).as_ref().to_vec(),
-            TokenSignature::Confused => shared(KEYS.rsa.public_key().as_ref()),
-            TokenSignature::Shared => shared(CLIENT_SECRET.as_bytes()),
-            TokenSignature::Nothing => Vec::new(),
+            TokenSignature::HmacWithPublicKey => hs256(KEYS.rsa.public_key().as_ref()),
+            TokenSignature::HmacWithClientSecret => hs256(CLIENT_SECRET.as_bytes()),
+            TokenSignature::Unsigned => Vec::new(),
         };
-        let text = if signed == TokenSignature::Tampered {
+        let text = if method == TokenSignature::Tampered {
             let mut claims = claims.clone();
             claims["groups"] = json!(["zk"]);
-            format!("{}.{}", part(&header), part(&claims))
+            format!("{}.{}", encode(&header), encode(&claims))
         } else {
             text
         };
@@ -197,17 +197,17 @@ fn ed25519_key() -> Ed25519KeyPair {
     Ed25519KeyPair::from_pkcs8(key.as_ref()).expect("an Ed25519 key")
 }
 
-async fn discovery_document(State(idp): State<Idp>) -> Json<Value> {
-    let at = |path: &str| format!("{}{path}", idp.issuer);
+async fn discovery_document(State(idp): State<IdentityProvider>) -> Json<Value> {
+    let url = |path: &str| format!("{}{path}", idp.issuer);
     Json(json!({
-        "issuer": idp.issuer, "authorization_endpoint": at("/authorize"), "token_endpoint": at("/token"),
-        "jwks_uri": at("/keys"), "response_types_supported": ["code"], "subject_types_supported": ["public"],
+        "issuer": idp.issuer, "authorization_endpoint": url("/authorize"), "token_endpoint": url("/token"),
+        "jwks_uri": url("/keys"), "response_types_supported": ["code"], "subject_types_supported": ["public"],
         // The console must not accept the last two.
         "id_token_signing_alg_values_supported": ["RS256", "EdDSA", "HS256", "none"],
     }))
 }
 
-async fn signing_keys(State(idp): State<Idp>) -> Json<Value> {
+async fn signing_keys(State(idp): State<IdentityProvider>) -> Json<Value> {
     *idp.inner.key_requests.lock() += 1;
     let public: PublicKeyComponents<Vec<u8>> = KEYS.rsa.public().into();
     let n = URL_SAFE_NO_PAD.encode(public.n);
@@ -221,7 +221,7 @@ async fn signing_keys(State(idp): State<Idp>) -> Json<Value> {
 
 /// A code works once, with the verifier of its challenge.
 async fn token(
-    State(idp): State<Idp>,
+    State(idp): State<IdentityProvider>,
     Form(form): Form<HashMap<String, String>>,
 ) -> (StatusCode, Json<Value>) {
     let refused = (StatusCode::BAD_REQUEST, Json(json!({"error": "invalid_grant"})));
@@ -236,11 +236,11 @@ async fn token(
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(verifier));
     match grant {
         Some(grant) if grant.challenge == challenge => {
-            let mut answer = json!({"access_token": "access", "token_type": "Bearer", "expires_in": 300});
+            let mut response = json!({"access_token": "access", "token_type": "Bearer", "expires_in": 300});
             if let Some(token) = grant.token {
-                answer["id_token"] = json!(token);
+                response["id_token"] = json!(token);
             }
-            (StatusCode::OK, Json(answer))
+            (StatusCode::OK, Json(response))
         }
         _ => refused,
     }

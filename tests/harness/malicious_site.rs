@@ -19,10 +19,10 @@ impl MaliciousSite {
     pub async fn start(page: &str) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("its address").port();
-        let hostile = Self { port, page: page.to_owned(), requests: Arc::default() };
-        let router = Router::new().fallback(serve_page).with_state(hostile.clone());
+        let site = Self { port, page: page.to_owned(), requests: Arc::default() };
+        let router = Router::new().fallback(serve_page).with_state(site.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
-        hostile
+        site
     }
 
     pub fn url(&self, host: &str) -> String {
@@ -35,8 +35,8 @@ impl MaliciousSite {
     }
 }
 
-async fn serve_page(State(hostile): State<MaliciousSite>, request: Request) -> Html<String> {
+async fn serve_page(State(site): State<MaliciousSite>, request: Request) -> Html<String> {
     let line = format!("{} {} {:?}", request.method(), request.uri(), request.headers());
-    hostile.requests.lock().push(line);
-    Html(hostile.page)
+    site.requests.lock().push(line);
+    Html(site.page)
 }

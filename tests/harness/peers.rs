@@ -38,7 +38,7 @@ use crate::requirements::{MissingRequirement, find_program, or_skip, package_fil
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
-type Pending = Arc<Mutex<HashMap<u64, oneshot::Sender<Value>>>>;
+type PendingReplies = Arc<Mutex<HashMap<u64, oneshot::Sender<Value>>>>;
 
 /// Killed on drop.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub struct Peer {
     // Dropped first, which ends the reader thread.
     child: Child,
     input: Mutex<Input>,
-    pending: Pending,
+    pending: PendingReplies,
     /// `kazoo` or `curator`.
     pub library: &'static str,
 }
@@ -54,7 +54,7 @@ pub struct Peer {
 #[derive(Debug)]
 struct Input {
     pipe: ChildStdin,
-    next: u64,
+    last_id: u64,
 }
 
 pub(crate) fn python_command(name: &str) -> Result<Command, MissingRequirement> {
@@ -91,21 +91,21 @@ impl Peer {
         let mut child = Child::spawn(&mut command).map_err(|error| format!("{library}: {error}; {hint}"))?;
         let pipe = child.process().stdin.take().expect("a pipe");
         let output = child.process().stdout.take().expect("a pipe");
-        let pending = Pending::default();
+        let pending = PendingReplies::default();
         let waiting = pending.clone();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
-                let Ok(answer) = serde_json::from_str::<Value>(&line) else { continue };
-                let Some(id) = answer.get("id").and_then(Value::as_u64) else { continue };
-                let asked = waiting.lock().remove(&id);
-                if let Some(asked) = asked {
-                    let _ = asked.send(answer);
+                let Ok(reply) = serde_json::from_str::<Value>(&line) else { continue };
+                let Some(id) = reply.get("id").and_then(Value::as_u64) else { continue };
+                let sender = waiting.lock().remove(&id);
+                if let Some(sender) = sender {
+                    let _ = sender.send(reply);
                 }
             }
             // The process has ended: dropping the senders wakes all waiting tasks.
             waiting.lock().clear();
         });
-        let peer = Self { child, input: Mutex::new(Input { pipe, next: 0 }), pending, library };
+        let peer = Self { child, input: Mutex::new(Input { pipe, last_id: 0 }), pending, library };
         if let Err(error) = peer.try_command(json!({"do": "hello"})).await {
             let log = std::fs::read_to_string(log).unwrap_or_default();
             return Err(format!("{library}: {error} ({}); {hint}", log.trim().lines().last().unwrap_or("")));
@@ -118,18 +118,18 @@ impl Peer {
         let (sender, receiver) = oneshot::channel();
         {
             let mut input = self.input.lock();
-            input.next += 1;
-            let id = input.next;
+            input.last_id += 1;
+            let id = input.last_id;
             command["id"] = json!(id);
             self.pending.lock().insert(id, sender);
             writeln!(input.pipe, "{command}").map_err(|error| error.to_string())?;
         }
-        let answer = tokio::time::timeout(REPLY_TIMEOUT, receiver).await;
-        let answer = answer.map_err(|_| format!("no answer to {command}"))?;
-        let answer = answer.map_err(|_| "the process ended".to_owned())?;
-        match answer.get("error").and_then(Value::as_str) {
+        let reply = tokio::time::timeout(REPLY_TIMEOUT, receiver).await;
+        let reply = reply.map_err(|_| format!("no answer to {command}"))?;
+        let reply = reply.map_err(|_| "the process ended".to_owned())?;
+        match reply.get("error").and_then(Value::as_str) {
             Some(error) => Err(error.to_owned()),
-            None => Ok(answer),
+            None => Ok(reply),
         }
     }
 
@@ -140,20 +140,20 @@ impl Peer {
 
     /// Opens a session and returns its id, formatted like the console does.
     pub async fn connect_client(&self, name: &str) -> String {
-        let answer = self.command(json!({"do": "client", "client": name})).await;
-        answer["session"].as_str().expect("a session id").to_owned()
+        let reply = self.command(json!({"do": "client", "client": name})).await;
+        reply["session"].as_str().expect("a session id").to_owned()
     }
 
-    /// `more` has the options of this kind.
-    pub async fn create(&self, client: &str, object: &str, kind: &str, path: &str, more: Value) {
+    /// `options` has the options of this kind.
+    pub async fn create(&self, client: &str, object: &str, kind: &str, path: &str, options: Value) {
         let command = json!({"do": "create", "client": client, "object": object, "kind": kind, "path": path});
-        self.command(with_options(command, more)).await;
+        self.command(with_options(command, options)).await;
     }
 
     /// Opens a session and creates one object, both with this name. Returns the session id.
-    pub async fn create_client(&self, name: &str, kind: &str, path: &str, more: Value) -> String {
+    pub async fn create_client(&self, name: &str, kind: &str, path: &str, options: Value) -> String {
         let session = self.connect_client(name).await;
-        self.create(name, name, kind, path, more).await;
+        self.create(name, name, kind, path, options).await;
         session
     }
 
@@ -170,9 +170,9 @@ impl Peer {
 
     /// Acquires one after the other, so that the order is known. The first object holds.
     pub async fn queue_up(&self, observer: &Client, directory: &str, objects: &[&str]) {
-        for (ahead, object) in objects.iter().enumerate() {
+        for (index, object) in objects.iter().enumerate() {
             self.start_acquiring(object).await;
-            crate::zookeeper::wait_for_children(observer, directory, ahead + 1).await;
+            crate::zookeeper::wait_for_children(observer, directory, index + 1).await;
         }
         if let Some(first) = objects.first() {
             self.wait_for_state(first, ObjectState::Holding).await;
@@ -215,9 +215,9 @@ impl Peer {
         self.put_with(queue, data, json!({})).await;
     }
 
-    /// `more` has the options of the item, such as its priority.
-    pub async fn put_with(&self, queue: &str, data: &str, more: Value) {
-        self.command(with_options(json!({"do": "put", "object": queue, "data": data}), more)).await;
+    /// `options` has the options of the item, such as its priority.
+    pub async fn put_with(&self, queue: &str, data: &str, options: Value) {
+        self.command(with_options(json!({"do": "put", "object": queue, "data": data}), options)).await;
     }
 
     /// The data of the next item, or `null` after five seconds.
@@ -231,8 +231,8 @@ impl Peer {
     }
 
     pub async fn report(&self) -> Report {
-        let answer = self.command(json!({"do": "report"})).await;
-        serde_json::from_value(answer["objects"].clone()).expect("a valid report")
+        let reply = self.command(json!({"do": "report"})).await;
+        serde_json::from_value(reply["objects"].clone()).expect("a valid report")
     }
 
     /// Suspends the process. The sessions of its clients will expire.
@@ -297,7 +297,7 @@ impl Report {
     }
 
     fn sessions(&self, path: &str, state: ObjectState) -> BTreeSet<String> {
-        let there = self.0.values().filter(|object| object.path == path && object.state == state);
-        there.map(|object| object.session.clone()).collect()
+        let objects = self.0.values().filter(|object| object.path == path && object.state == state);
+        objects.map(|object| object.session.clone()).collect()
     }
 }

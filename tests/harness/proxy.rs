@@ -121,13 +121,13 @@ impl State {
         }
     }
 
-    async fn forward(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf, replies: bool) {
+    async fn forward(&self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf, is_from_server: bool) {
         let (mut stalled, mut injected) = (self.stalled.subscribe(), self.injected.subscribe());
-        let mut piece = vec![0; 64 * 1024];
+        let mut buffer = vec![0; 64 * 1024];
         loop {
             let read = tokio::select! {
-                read = from.read(&mut piece) => read,
-                Ok(()) = injected.changed(), if replies => {
+                read = from.read(&mut buffer) => read,
+                Ok(()) = injected.changed(), if is_from_server => {
                     let bytes = injected.borrow_and_update().clone();
                     if to.write_all(&bytes).await.is_err() {
                         return;
@@ -143,10 +143,10 @@ impl State {
             if stalled.wait_for(|stalled| !stalled).await.is_err() {
                 return;
             }
-            if replies && self.lose_next_reply.swap(false, Ordering::SeqCst) {
+            if is_from_server && self.lose_next_reply.swap(false, Ordering::SeqCst) {
                 return;
             }
-            if to.write_all(&piece[..length]).await.is_err() {
+            if to.write_all(&buffer[..length]).await.is_err() {
                 return;
             }
         }
@@ -157,7 +157,7 @@ impl State {
 mod tests {
     use super::*;
 
-    async fn echo() -> String {
+    async fn start_echo_server() -> String {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
@@ -171,37 +171,37 @@ mod tests {
         address
     }
 
-    async fn ask(stream: &mut TcpStream) -> std::io::Result<usize> {
+    async fn ping(stream: &mut TcpStream) -> std::io::Result<usize> {
         stream.write_all(b"ping").await?;
         stream.read(&mut [0; 8]).await
     }
 
     #[tokio::test]
-    async fn broken_link_heals() {
-        let proxy = Proxy::start(&echo().await).await;
+    async fn proxy_recovers_from_each_failure() {
+        let proxy = Proxy::start(&start_echo_server().await).await;
         let mut stream = TcpStream::connect(proxy.connect()).await.unwrap();
-        assert_eq!(ask(&mut stream).await.unwrap(), 4);
+        assert_eq!(ping(&mut stream).await.unwrap(), 4);
 
         proxy.stall();
-        let silence = tokio::time::timeout(Duration::from_millis(100), ask(&mut stream)).await;
+        let silence = tokio::time::timeout(Duration::from_millis(100), ping(&mut stream)).await;
         assert!(silence.is_err(), "a stalled proxy transmits nothing");
         proxy.heal();
         assert_eq!(stream.read(&mut [0; 8]).await.unwrap(), 4, "delayed data is delivered");
 
         proxy.cut();
-        assert!(matches!(ask(&mut stream).await, Ok(0) | Err(_)), "a cut closes the connection");
+        assert!(matches!(ping(&mut stream).await, Ok(0) | Err(_)), "a cut closes the connection");
         let mut refused = TcpStream::connect(proxy.connect()).await.unwrap();
-        assert!(matches!(ask(&mut refused).await, Ok(0) | Err(_)), "new connections are refused");
+        assert!(matches!(ping(&mut refused).await, Ok(0) | Err(_)), "new connections are refused");
         proxy.heal();
 
         proxy.lose_next_reply();
         let mut refused = TcpStream::connect(proxy.connect()).await.unwrap();
         assert!(
-            matches!(ask(&mut refused).await, Ok(0) | Err(_)),
+            matches!(ping(&mut refused).await, Ok(0) | Err(_)),
             "the connection of a lost reply is closed"
         );
         let mut accepted = TcpStream::connect(proxy.connect()).await.unwrap();
-        assert_eq!(ask(&mut accepted).await.unwrap(), 4);
+        assert_eq!(ping(&mut accepted).await.unwrap(), 4);
         assert_eq!(proxy.connections(), 3);
     }
 }

@@ -161,11 +161,11 @@ impl StreamClient {
         &mut self,
         id: SubscriptionId,
         what: &str,
-        wanted: impl Fn(&Content) -> bool,
+        expected: impl Fn(&Content) -> bool,
     ) -> Duration {
         let start = Instant::now();
         loop {
-            if self.content(id).is_some_and(&wanted) {
+            if self.content(id).is_some_and(&expected) {
                 return start.elapsed();
             }
             let left = TIMEOUT.saturating_sub(start.elapsed());

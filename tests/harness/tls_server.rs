@@ -119,7 +119,7 @@ impl TlsServer {
                     let Ok(server) = TcpStream::connect(&target).await else { return };
                     let (mut from_client, mut to_client) = tokio::io::split(stream);
                     let (mut from_server, mut to_server) = server.into_split();
-                    let up = async {
+                    let forward_requests = async {
                         let mut buffer = vec![0; 64 * 1024];
                         while let Ok(length @ 1..) = from_client.read(&mut buffer).await {
                             log.lock().extend(&buffer[..length]);
@@ -129,7 +129,7 @@ impl TlsServer {
                         }
                     };
                     tokio::select! {
-                        () = up => {}
+                        () = forward_requests => {}
                         _ = tokio::io::copy(&mut from_server, &mut to_client) => {}
                     }
                 };

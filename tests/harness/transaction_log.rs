@@ -15,9 +15,9 @@ pub struct ForeignDeletion {
 
 /// Sorted by path and creation.
 pub fn foreign_deletions(server: &Path) -> Vec<ForeignDeletion> {
-    let mut taken = read_transaction_log(server).foreign_deletions;
-    taken.sort();
-    taken
+    let mut deletions = read_transaction_log(server).foreign_deletions;
+    deletions.sort();
+    deletions
 }
 
 /// How many transactions of each session changed a znode.
@@ -40,12 +40,12 @@ fn read_transaction_log(server: &Path) -> LogState {
         })
         .collect();
     logs.sort();
-    let mut history = LogState::default();
+    let mut state = LogState::default();
     for (_, log) in logs {
         let bytes = fs::read(&log).unwrap_or_else(|error| panic!("{}: {error}", log.display()));
-        history.apply_log(&bytes).unwrap_or_else(|| panic!("{} is no transaction log", log.display()));
+        state.apply_log(&bytes).unwrap_or_else(|| panic!("{} is no transaction log", log.display()));
     }
-    history
+    state
 }
 
 #[derive(Default)]

@@ -3,9 +3,9 @@
 /// 200 different strings. If one takes effect, it sets `window.harmed`, opens a dialog, or adds an element with
 /// `data-evil`.
 pub fn untrusted_strings() -> Vec<String> {
-    let mut all: Vec<String> = Vec::new();
-    let marked = "<b data-evil>x</b>";
-    for around in [
+    let mut strings: Vec<String> = Vec::new();
+    let element = "<b data-evil>x</b>";
+    for prefix in [
         "",
         "\"",
         "'",
@@ -21,18 +21,18 @@ pub fn untrusted_strings() -> Vec<String> {
         "</span>",
         "\\\">",
     ] {
-        all.push(format!("{around}{marked}"));
-        all.push(format!("{around}<script>harmed=1</script>"));
-        all.push(format!("{around}<img src=x onerror=harmed=1>"));
-        all.push(format!("{around}<svg onload=alert(1)>"));
+        strings.push(format!("{prefix}{element}"));
+        strings.push(format!("{prefix}<script>harmed=1</script>"));
+        strings.push(format!("{prefix}<img src=x onerror=harmed=1>"));
+        strings.push(format!("{prefix}<svg onload=alert(1)>"));
     }
     for event in
         ["onclick", "onfocus autofocus", "onmouseover", "onpointerenter", "onanimationstart", "ontoggle"]
     {
-        all.push(format!("\" {event}=\"harmed=1"));
-        all.push(format!("<details open {event}=harmed=1>"));
+        strings.push(format!("\" {event}=\"harmed=1"));
+        strings.push(format!("<details open {event}=harmed=1>"));
     }
-    for way in [
+    for url in [
         "javascript:harmed=1",
         "JaVaScRiPt:harmed=1",
         "java\tscript:harmed=1",
@@ -40,9 +40,9 @@ pub fn untrusted_strings() -> Vec<String> {
         "//evil.test",
         "vbscript:x",
     ] {
-        all.push(way.to_owned());
-        all.push(format!("<a data-evil href=\"{way}\">x</a>"));
-        all.push(format!("<iframe data-evil src=\"{way}\"></iframe>"));
+        strings.push(url.to_owned());
+        strings.push(format!("<a data-evil href=\"{url}\">x</a>"));
+        strings.push(format!("<iframe data-evil src=\"{url}\"></iframe>"));
     }
     for text in [
         "<style>*{display:none}</style>",
@@ -108,25 +108,25 @@ pub fn untrusted_strings() -> Vec<String> {
         "\u{a0}",
         "\u{3000}",
     ] {
-        all.push(text.to_owned());
+        strings.push(text.to_owned());
     }
     for c in invisible_characters() {
-        all.push(format!("pay{c}ments"));
+        strings.push(format!("pay{c}ments"));
     }
-    all.push("\u{202e}gpj.exe\u{202c}".to_owned());
-    all.push("\u{2067}admin\u{2069} of \u{2066}b\u{2069}".to_owned());
-    all.push("\u{1b}[31mred\u{1b}[0m\u{7}\u{8}\u{8}".to_owned());
-    all.push("one\r\nSet-Cookie: zooscope=x\r\n\r\n<script>harmed=1</script>".to_owned());
-    all.push("\u{1f468}\u{200d}\u{1f469}\u{200d}\u{1f467} \u{2764}\u{fe0f}".to_owned());
-    all.push(format!("z{}", "\u{301}".repeat(200)));
-    all.push("\u{fdfd}".repeat(40));
-    all.push("\u{5d0}\u{5d1} abc \u{627}\u{644}".to_owned());
-    all.push("<b data-evil>".repeat(60));
-    all.push("x".repeat(4_000));
-    all.push("\u{90ae}".repeat(900));
+    strings.push("\u{202e}gpj.exe\u{202c}".to_owned());
+    strings.push("\u{2067}admin\u{2069} of \u{2066}b\u{2069}".to_owned());
+    strings.push("\u{1b}[31mred\u{1b}[0m\u{7}\u{8}\u{8}".to_owned());
+    strings.push("one\r\nSet-Cookie: zooscope=x\r\n\r\n<script>harmed=1</script>".to_owned());
+    strings.push("\u{1f468}\u{200d}\u{1f469}\u{200d}\u{1f467} \u{2764}\u{fe0f}".to_owned());
+    strings.push(format!("z{}", "\u{301}".repeat(200)));
+    strings.push("\u{fdfd}".repeat(40));
+    strings.push("\u{5d0}\u{5d1} abc \u{627}\u{644}".to_owned());
+    strings.push("<b data-evil>".repeat(60));
+    strings.push("x".repeat(4_000));
+    strings.push("\u{90ae}".repeat(900));
     let mut seen = std::collections::BTreeSet::new();
-    all.retain(|text| seen.insert(text.clone()));
-    all
+    strings.retain(|text| seen.insert(text.clone()));
+    strings
 }
 
 /// Invisible characters and direction marks, one of each kind.
@@ -187,8 +187,8 @@ mod tests {
 
     #[test]
     fn corpus_has_200_strings() {
-        let all = untrusted_strings();
-        assert!(all.len() >= 200, "{}", all.len());
+        let strings = untrusted_strings();
+        assert!(strings.len() >= 200, "{}", strings.len());
         assert!(invisible_characters().into_iter().all(zooscope_protocol::escape::is_invisible));
     }
 }

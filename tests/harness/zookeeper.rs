@@ -85,11 +85,11 @@ pub fn kazoo_contender(number: usize) -> String {
 
 /// Creates persistent znodes named `PREFIXnnnnnn` in batches.
 pub async fn create_children(client: &Client, directory: &str, prefix: &str, count: usize, data: &[u8]) {
-    const BATCH: usize = 1_000;
+    const BATCH_SIZE: usize = 1_000;
     client.mkdir(directory, &PERSISTENT).await.expect("the directory is made");
-    let batches = (0..count).step_by(BATCH).map(|start| async move {
+    let batches = (0..count).step_by(BATCH_SIZE).map(|start| async move {
         let mut writer = client.new_multi_writer();
-        for number in start..count.min(start + BATCH) {
+        for number in start..count.min(start + BATCH_SIZE) {
             let path = format!("{directory}/{prefix}{number:06}");
             writer.add_create(&path, data, &PERSISTENT).expect("a valid path");
         }
@@ -120,12 +120,12 @@ pub struct WalkedZnode {
 
 /// Reads a tree level by level. Skips `/zookeeper`, and znodes that are deleted meanwhile.
 pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> {
-    const BATCH: usize = 500;
-    let mut found = BTreeMap::new();
-    let mut generation = vec![root.to_owned()];
-    while !generation.is_empty() {
+    const BATCH_SIZE: usize = 500;
+    let mut znodes = BTreeMap::new();
+    let mut level = vec![root.to_owned()];
+    while !level.is_empty() {
         let mut next = Vec::new();
-        for paths in generation.chunks(BATCH) {
+        for paths in level.chunks(BATCH_SIZE) {
             let mut reader = client.new_multi_reader();
             for path in paths {
                 reader.add_get_data(path).expect("a valid path");
@@ -134,16 +134,16 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
             let results = reader.commit().await.expect("a batch is read");
             for (path, pair) in paths.iter().zip(results.chunks(2)) {
                 if let [MultiReadResult::Data { data, stat }, MultiReadResult::Children { children }] = pair {
-                    found.insert(path.clone(), WalkedZnode { stat: *stat, data: data.clone() });
+                    znodes.insert(path.clone(), WalkedZnode { stat: *stat, data: data.clone() });
                     let parent = path.trim_end_matches('/');
                     let children = children.iter().map(|child| format!("{parent}/{child}"));
                     next.extend(children.filter(|child| child != "/zookeeper"));
                 }
             }
         }
-        generation = next;
+        level = next;
     }
-    found
+    znodes
 }
 
 /// An ensemble of three servers on 127.0.0.1 to 127.0.0.3.
@@ -155,27 +155,27 @@ pub struct Ensemble {
 impl Ensemble {
     /// Each server has an address of its own, so that all AdminServers can use the same port. Returns `None` and
     /// reports a skipped test if ZooKeeper or the addresses are missing.
-    pub async fn start(more: Options) -> Option<Self> {
-        or_skip(Self::try_start(&more).await)
+    pub async fn start(options: Options) -> Option<Self> {
+        or_skip(Self::try_start(&options).await)
     }
 
-    async fn try_start(more: &Options) -> Result<Self, Error> {
+    async fn try_start(options: &Options) -> Result<Self, Error> {
         let address = |id: u8| std::net::IpAddr::from([127, 0, 0, id]);
         let admin_port = unused_port();
         let mut quorum = Vec::new();
         for id in 1..=3 {
-            let (follow, elect) = (unused_port(), unused_port());
-            quorum.push(format!("server.{id}={}:{follow}:{elect}", address(id)));
+            let (quorum_port, election_port) = (unused_port(), unused_port());
+            quorum.push(format!("server.{id}={}:{quorum_port}:{election_port}", address(id)));
         }
         let start = |id: u8| {
-            let mut extra = more.extra.clone();
+            let mut extra = options.extra.clone();
             extra.extend(quorum.iter().cloned());
             PrivateZooKeeper::start(Options {
                 address: address(id),
                 admin_port: Some(admin_port),
                 my_id: Some(id),
                 extra,
-                ..more.clone()
+                ..options.clone()
             })
         };
         Ok(Self { servers: try_join_all((1..=3).map(start)).await? })

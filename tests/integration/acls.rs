@@ -66,11 +66,11 @@ async fn password_gives_access_until_acl_is_restored() {
 
 async fn check_secrets(console: &Console, audit_id: &str) {
     assert!(!console.log().contains(PASSWORD));
-    for address in ["/audit?limit=100", &format!("/audit/{audit_id}"), "/audit/export?format=ndjson"] {
-        let text = console.get(address).await.text;
+    for url in ["/audit?limit=100", &format!("/audit/{audit_id}"), "/audit/export?format=ndjson"] {
+        let text = console.get(url).await.text;
         assert!(
             text.contains("set_acl") && !text.contains(PASSWORD) && !text.contains(HASH),
-            "{address}: {text}"
+            "{url}: {text}"
         );
     }
     for file in ["audit.db", "audit.db-wal"] {
@@ -125,24 +125,30 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     assert_eq!(console.plan_bulk(&lockout).await.unwrap_err().code, RefusalCode::NotAllowed);
 
     // Another client replaces one ACL after the plan, and one at the last moment. The job is stopped in its first batch.
-    let others = [
+    let other_acl = [
         Acl::new(Permission::ALL, AuthId::anyone()),
         Acl::new(Permission::READ, AuthId::new("ip", "10.0.0.7")),
     ];
     let changed = ["/app/tree/node001048", "/app/tree/node001049"];
-    client.set_acl(changed[0], &others, None).await.unwrap();
+    client.set_acl(changed[0], &other_acl, None).await.unwrap();
     console.arm_failpoint("read_again", 1);
     console.start_bulk(&plan.digest, &confirmation("1051", "stopped")).await.unwrap();
     console.wait_for_failpoint().await;
-    client.set_acl(changed[1], &others, None).await.unwrap();
+    client.set_acl(changed[1], &other_acl, None).await.unwrap();
     let stopping = console.post(&format!("/clusters/{CLUSTER}/bulk/{}/stop", plan.digest), &json!({})).await;
     assert_eq!(stopping.status, 200, "{}", stopping.text);
     console.disarm_failpoint();
-    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((ended.state, ended.done, ended.left), (BulkState::Stopped, 998, 51), "{:?}", ended.because);
-    assert_eq!((ended.changed, ended.failed), (2, 0));
+    let progress = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!(
+        (progress.state, progress.done, progress.left),
+        (BulkState::Stopped, 998, 51),
+        "{:?}",
+        progress.because
+    );
+    assert_eq!((progress.changed, progress.failed), (2, 0));
     assert_eq!(count_user_acls(&client, "/app/tree").await, 998);
-    check_secrets(console, ended.results.iter().find_map(|result| result.audit_id.as_deref()).unwrap()).await;
+    check_secrets(console, progress.results.iter().find_map(|result| result.audit_id.as_deref()).unwrap())
+        .await;
 
     let select = Selection::Job(SelectedJob { job: plan.digest });
     let restored =
@@ -150,7 +156,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     assert_eq!((restored.state, restored.done), (BulkState::Done, 1), "{:?}", restored.results);
     assert_eq!(count_user_acls(&client, "/app/tree").await, 0);
     for path in changed {
-        assert_eq!(client.get_acl(path).await.unwrap().0, others, "{path} was not changed by the job");
+        assert_eq!(client.get_acl(path).await.unwrap().0, other_acl, "{path} was not changed by the job");
     }
 
     let request = set_acls(console, "/app/tree", &acl).await;
@@ -182,8 +188,8 @@ async fn interrupted_change_gets_an_outcome() {
         console.wait_until_live(TIMEOUT).await;
         let found = eventually("the outcome is known", TIMEOUT, async || {
             let items = console.audit().await.items;
-            let mut lines = items.iter().filter(|line| line.path.as_deref() == Some(&path));
-            lines.find_map(|line| line.outcome.clone()).ok_or(())
+            let mut entries_of_path = items.iter().filter(|line| line.path.as_deref() == Some(&path));
+            entries_of_path.find_map(|line| line.outcome.clone()).ok_or(())
         })
         .await;
         assert_eq!(found, outcome);

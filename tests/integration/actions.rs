@@ -38,16 +38,19 @@ async fn stale_or_unconfirmed_plan_is_refused() {
     assert_eq!(refused(release_action(&other)).await.code, RefusalCode::Changed);
 
     let plan = console.plan(&release_action(holder)).await.unwrap();
-    let with = |change: fn(&mut ExecuteRequest)| {
+    let refusal_after = |change: fn(&mut ExecuteRequest)| {
         let mut execute = confirmation(&plan.confirm.expected, "refused");
         change(&mut execute);
         let digest = plan.digest.clone();
         async move { console.execute(&digest, &execute).await.unwrap_err().code }
     };
-    assert_eq!(with(|execute| execute.confirm = "00000000".into()).await, RefusalCode::NotConfirmed);
-    assert_eq!(with(|execute| execute.confirm.clear()).await, RefusalCode::NotConfirmed);
-    assert_eq!(with(|execute| execute.reason = "  ".into()).await, RefusalCode::NoReason);
-    assert_eq!(with(|execute| execute.idempotency_key = "no/slash".into()).await, RefusalCode::BadRequest);
+    assert_eq!(refusal_after(|execute| execute.confirm = "00000000".into()).await, RefusalCode::NotConfirmed);
+    assert_eq!(refusal_after(|execute| execute.confirm.clear()).await, RefusalCode::NotConfirmed);
+    assert_eq!(refusal_after(|execute| execute.reason = "  ".into()).await, RefusalCode::NoReason);
+    assert_eq!(
+        refusal_after(|execute| execute.idempotency_key = "no/slash".into()).await,
+        RefusalCode::BadRequest
+    );
     let unknown =
         console.execute(&"0".repeat(64), &confirmation(&plan.confirm.expected, "x")).await.unwrap_err();
     assert_eq!((unknown.status, unknown.code), (404, RefusalCode::UnknownPlan));
@@ -196,9 +199,9 @@ async fn lost_reply_is_resolved_by_marker() {
             tokio::time::sleep(Duration::from_millis(round * 3)).await;
             proxy.lose_next_reply();
         };
-        let (answer, ()) = tokio::join!(executing, cutting);
+        let (result, ()) = tokio::join!(executing, cutting);
         let exists = client.check_stat(item.path.as_str()).await.unwrap().is_some();
-        match answer {
+        match result {
             Ok(ExecutionResult { outcome: Outcome::Done, .. }) => {
                 assert!(!exists, "round {round}: the item was moved");
             }
@@ -211,8 +214,9 @@ async fn lost_reply_is_resolved_by_marker() {
         console.wait_until_live(TIMEOUT).await;
     }
     let audit = console.audit().await.items;
-    let open = |id: &str| !audit.iter().any(|line| line.audit_id == id && line.phase == AuditPhase::Outcome);
-    assert!(audit.iter().all(|line| !open(&line.audit_id)), "every intent has an outcome");
+    let is_open =
+        |id: &str| !audit.iter().any(|entry| entry.audit_id == id && entry.phase == AuditPhase::Outcome);
+    assert!(audit.iter().all(|entry| !is_open(&entry.audit_id)), "every intent has an outcome");
 }
 
 #[tokio::test]

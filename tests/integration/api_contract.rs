@@ -8,8 +8,8 @@ fn keys(value: &Value) -> Vec<&str> {
 }
 
 #[track_caller]
-fn assert_has(value: &Value, wanted: &str) {
-    for key in wanted.split_whitespace() {
+fn assert_has(value: &Value, expected: &str) {
+    for key in expected.split_whitespace() {
         assert!(value.get(key).is_some(), "`{key}` is missing in {:?}", keys(value));
     }
 }

@@ -91,25 +91,28 @@ async fn action_is_logged_before_and_after() {
         let executed = fixture.console.execute(&plan.digest, &request).await.unwrap();
         assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
         assert!(!fixture.exists(holder).await);
-        let reported: AuditAction = fixture.console.get_json(&format!("/audit/{}", executed.audit_id)).await;
-        let phases: Vec<_> = reported.lines.iter().map(|line| line.phase).collect();
+        let logged: AuditAction = fixture.console.get_json(&format!("/audit/{}", executed.audit_id)).await;
+        let phases: Vec<_> = logged.lines.iter().map(|entry| entry.phase).collect();
         assert_eq!(phases, [AuditPhase::Intent, AuditPhase::Snapshot, AuditPhase::Outcome]);
-        for line in &reported.lines {
-            assert_eq!((line.kind.as_str(), line.path.as_deref()), ("release", Some(holder.as_str())));
-            let identity = line.identity.unwrap();
+        for entry in &logged.lines {
+            assert_eq!((entry.kind.as_str(), entry.path.as_deref()), ("release", Some(holder.as_str())));
+            let identity = entry.identity.unwrap();
             assert_eq!((identity.czxid, identity.session), (target.czxid, None));
             assert_eq!(
-                (line.reason.as_deref(), line.ticket.as_deref()),
+                (entry.reason.as_deref(), entry.ticket.as_deref()),
                 (Some("requested by a test"), Some("OPS-7"))
             );
-            assert_eq!(line.address.unwrap().to_string(), "127.0.0.1");
+            assert_eq!(entry.address.unwrap().to_string(), "127.0.0.1");
         }
-        assert_eq!(reported.lines[2].outcome.as_deref(), Some("done"));
-        let [image] = reported.snapshots.as_slice() else { panic!("{:?}", reported.snapshots) };
-        assert_eq!((image.path.as_str(), image.stat.czxid), (holder.as_str(), target.czxid));
-        assert_eq!(image.acl[0].permissions, 31);
+        assert_eq!(logged.lines[2].outcome.as_deref(), Some("done"));
+        let [snapshot] = logged.snapshots.as_slice() else { panic!("{:?}", logged.snapshots) };
+        assert_eq!((snapshot.path.as_str(), snapshot.stat.czxid), (holder.as_str(), target.czxid));
+        assert_eq!(snapshot.acl[0].permissions, 31);
         let shown: &[u8] = if key == "secret" { b"" } else { &data[..16] };
-        assert_eq!((image.data.0.as_slice(), image.masked, image.truncated), (shown, key == "secret", true));
+        assert_eq!(
+            (snapshot.data.0.as_slice(), snapshot.masked, snapshot.truncated),
+            (shown, key == "secret", true)
+        );
         ids.push(executed.audit_id);
     }
     let secret = fixture.console.get(&format!("/audit/{}", ids[1])).await.text;
@@ -120,8 +123,8 @@ async fn action_is_logged_before_and_after() {
     assert_eq!(code, Some(0), "{output}");
     let newest = fixture.console.audit().await.items.remove(0);
     assert!(output.contains(&format!("6 entries, hash chain intact, last hash {}", newest.hash)), "{output}");
-    let none = fixture.console.get("/audit/0000").await;
-    assert_eq!((none.status, none.problem().code), (404, RefusalCode::NotFound));
+    let unknown = fixture.console.get("/audit/0000").await;
+    assert_eq!((unknown.status, unknown.problem().code), (404, RefusalCode::NotFound));
 }
 
 #[tokio::test]
@@ -164,9 +167,9 @@ async fn open_intents_are_resolved_after_crash() {
             page.items.iter().find_map(|line| line.outcome.clone()).ok_or(page)
         })
         .await;
-        let old = fixture.exists(&item).await;
+        let exists = fixture.exists(&item).await;
         assert_eq!(outcome, if committed { "done" } else { "refused" }, "round {round}");
-        assert_eq!(old, !committed, "round {round}");
+        assert_eq!(exists, !committed, "round {round}");
         zookeeper::wait_for_children(&fixture.client, "/app/jobs", usize::try_from(round).unwrap() + 1).await;
         let open: AuditPage = fixture.console.get_json("/audit?outcome=open").await;
         assert_eq!(open.items, [], "round {round}");
@@ -193,20 +196,20 @@ async fn altered_or_truncated_log_fails_verification() {
 
     // After a crash an entry can be in either file.
     let files = ["audit.db", "audit.db-wal"].map(|name| folder.join(name));
-    let kept: Vec<_> = files.iter().map(|file| std::fs::read(file).unwrap()).collect();
+    let originals: Vec<_> = files.iter().map(|file| std::fs::read(file).unwrap()).collect();
     let needle = b"the reason of one";
     let mut found = 0;
-    for (file, bytes) in files.iter().zip(&kept) {
-        let places = bytes.windows(needle.len()).enumerate().filter(|(_, window)| window == needle);
-        for (at, _) in places {
+    for (file, bytes) in files.iter().zip(&originals) {
+        let matches = bytes.windows(needle.len()).enumerate().filter(|(_, window)| window == needle);
+        for (offset, _) in matches {
             found += 1;
             let mut flipped = bytes.clone();
-            flipped[at] ^= 1;
+            flipped[offset] ^= 1;
             std::fs::write(file, flipped).unwrap();
             let (code, output) = verify_log(&folder).await;
-            assert_eq!(code, Some(1), "byte {at} of {}: {output}", file.display());
+            assert_eq!(code, Some(1), "byte {offset} of {}: {output}", file.display());
             assert!(output.contains("the chain breaks at entry "), "{output}");
-            for (file, bytes) in files.iter().zip(&kept) {
+            for (file, bytes) in files.iter().zip(&originals) {
                 std::fs::write(file, bytes).unwrap();
             }
             std::fs::remove_file(folder.join("audit.db-shm")).ok();
@@ -225,8 +228,8 @@ async fn altered_or_truncated_log_fails_verification() {
     let arguments = ["audit", "verify", "--data-dir", folder.to_str().unwrap(), "--expect", &expected];
     let (code, output) = run_command(&arguments).await;
     assert_eq!(code, Some(1), "{output}");
-    let wrong = ["audit", "verify", "--expect", "seven"];
-    assert_eq!(run_command(&wrong).await.0, Some(2));
+    let invalid = ["audit", "verify", "--expect", "seven"];
+    assert_eq!(run_command(&invalid).await.0, Some(2));
     let nowhere = ["audit", "verify", "--data-dir", "/nowhere"];
     assert_eq!(run_command(&nowhere).await.0, Some(1));
 }
@@ -240,20 +243,20 @@ async fn export_matches_audit_page() {
         "a \"quote\", a \u{1b}[31mcolour\u{7} and \u{202e}turned",
         "\u{b}@SUM(A1:A9)",
     ];
-    for (place, reason) in reasons.iter().enumerate() {
+    for (index, reason) in reasons.iter().enumerate() {
         let item = fixture.create_sequential("/app/jobs/job-", b"=1+1").await;
         let plan = fixture.requeue_plan(&item).await;
-        let mut request = confirmation(&plan.confirm.expected, &format!("export-{place}"));
+        let mut request = confirmation(&plan.confirm.expected, &format!("export-{index}"));
         (*reason).clone_into(&mut request.reason);
         fixture.console.execute(&plan.digest, &request).await.unwrap();
     }
     let page = fixture.console.audit().await.items;
     assert_eq!(page.len(), 2 * reasons.len(), "an intent and an outcome each");
-    let reported: Vec<_> = page.iter().rev().step_by(2).filter_map(|line| line.reason.as_deref()).collect();
-    assert_eq!(reported, reasons.map(str::trim));
+    let logged: Vec<_> = page.iter().rev().step_by(2).filter_map(|line| line.reason.as_deref()).collect();
+    assert_eq!(logged, reasons.map(str::trim));
 
-    let export = async |address: &str| {
-        let reply = fixture.console.get(&format!("/audit/export?{address}")).await;
+    let export = async |query: &str| {
+        let reply = fixture.console.get(&format!("/audit/export?{query}")).await;
         assert_eq!(reply.status, 200, "{}", reply.text);
         let disposition = reply.headers["content-disposition"].to_str().unwrap();
         assert!(disposition.starts_with("attachment; filename=\"zooscope-audit-"), "{disposition}");
@@ -304,7 +307,7 @@ async fn export_matches_audit_page() {
 async fn invalid_audit_filters_are_refused() {
     let console = Console::start(NO_ZOOKEEPER).await;
     let long = "x".repeat(201);
-    for wrong in [
+    for invalid in [
         "/audit?hwo=ann",
         "/audit?who=ann&who=bob",
         &format!("/audit?q={long}"),
@@ -322,8 +325,8 @@ async fn invalid_audit_filters_are_refused() {
         "/audit/export?format=xls",
         "/audit/export?format=csv&limit=5",
     ] {
-        let reply = console.get(wrong).await;
-        assert_eq!((reply.status, reply.problem().code), (400, RefusalCode::BadRequest), "{wrong}");
+        let reply = console.get(invalid).await;
+        assert_eq!((reply.status, reply.problem().code), (400, RefusalCode::BadRequest), "{invalid}");
     }
     let path = console.get("/audit?path=relative").await;
     assert_eq!((path.status, path.problem().code), (400, RefusalCode::BadPath));
@@ -338,13 +341,13 @@ async fn unwritable_audit_log_prevents_actions() {
     let client = fixture.client().await;
     create_items(&client, "/full/queue", "item", 3).await;
     let all = fixture.console.wait_for_items("/full/queue", 3).await;
-    let of = |at: usize| dead_letter_action(&all[at]);
-    fixture.console.execute_action(&of(0)).await;
+    let dead_letter = |offset: usize| dead_letter_action(&all[offset]);
+    fixture.console.execute_action(&dead_letter(0)).await;
     let before = write_counts(fixture.zookeeper.directory());
     let tree = zookeeper::walk(&client, "/").await;
 
     fixture.console.limit_file_size(Some(1));
-    let plan = fixture.console.plan(&of(1)).await.unwrap();
+    let plan = fixture.console.plan(&dead_letter(1)).await.unwrap();
     for attempt in ["first", "second"] {
         let refused = fixture.console.execute_plan(&plan, attempt).await.unwrap_err();
         assert_eq!((refused.status, refused.code), (503, RefusalCode::NoAudit), "{}", refused.detail);
@@ -360,7 +363,7 @@ async fn unwritable_audit_log_prevents_actions() {
 
     fixture.console.limit_file_size(None);
     eventually("actions succeed again", TIMEOUT, async || {
-        let plan = fixture.console.plan(&of(1)).await.map_err(|problem| problem.detail.clone())?;
+        let plan = fixture.console.plan(&dead_letter(1)).await.map_err(|problem| problem.detail.clone())?;
         let after = fixture.console.execute_plan(&plan, "after").await;
         after.map(drop).map_err(|problem| problem.detail.clone())
     })

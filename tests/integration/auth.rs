@@ -21,8 +21,8 @@ pub(crate) async fn start_without_zookeeper(config: &str) -> Console {
 #[tokio::test]
 async fn sign_out_ends_session_and_stream() {
     let console = start_without_zookeeper("").await;
-    let offer: LoginMethod = console.get_json("/login").await;
-    assert_eq!((offer.mode, offer.start), (AuthMode::Static, None));
+    let method: LoginMethod = console.get_json("/login").await;
+    assert_eq!((method.mode, method.start), (AuthMode::Static, None));
     assert_eq!(console.get("/session").await.problem().code, RefusalCode::NotSignedIn);
 
     // Wrong passwords and unknown names get the same reply.
@@ -70,9 +70,9 @@ async fn step_up_replaces_session() {
     let ann = console.sign_in("ann").await;
     let wrong = ann.post("/session/step-up", &json!({"password": "wrong"})).await;
     assert_eq!((wrong.status, wrong.problem().code), (401, RefusalCode::BadLogin));
-    let proved = ann.post("/session/step-up", &json!({"password": PASSWORD})).await;
-    assert_eq!(proved.status, 200, "{}", proved.text);
-    let new_cookie = session_cookie(&proved).unwrap();
+    let reply = ann.post("/session/step-up", &json!({"password": PASSWORD})).await;
+    assert_eq!(reply.status, 200, "{}", reply.text);
+    let new_cookie = session_cookie(&reply).unwrap();
     assert_ne!(new_cookie, ann.cookie());
     assert_eq!(ann.get("/session").await.status, 401, "the old session id is invalid");
     let session: UserBody = console.with_cookie(new_cookie).get_json("/session").await;
@@ -82,7 +82,7 @@ async fn step_up_replaces_session() {
 #[tokio::test]
 async fn failed_sign_ins_are_throttled_alike_for_all_names() {
     let console = start_without_zookeeper("").await;
-    let mut answers = Vec::new();
+    let mut sequences = Vec::new();
     for name in ["vic", "nobody"] {
         let mut statuses = Vec::new();
         for _ in 0..8 {
@@ -90,11 +90,11 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
         }
         // Even the right password is refused while the throttle is active.
         statuses.push(console.try_sign_in(name, PASSWORD).await.unwrap_err().status);
-        answers.push(statuses);
+        sequences.push(statuses);
     }
-    assert_eq!(answers[0], answers[1]);
-    assert_eq!(answers[0][..5], [401; 5]);
-    assert_eq!(answers[0][7..], [429; 2]);
+    assert_eq!(sequences[0], sequences[1]);
+    assert_eq!(sequences[0][..5], [401; 5]);
+    assert_eq!(sequences[0][7..], [429; 2]);
     // Other users are not affected.
     console.sign_in("ann").await;
     // Neither is the same user at another address.
@@ -159,8 +159,8 @@ async fn only_trusted_proxy_names_user() {
     }
     let nobody = console.with_headers(&[secret, user, ("x-forwarded-groups", "staff")]).get("/session").await;
     assert_eq!((nobody.status, nobody.problem().code), (403, RefusalCode::Forbidden));
-    let offer: LoginMethod = console.get_json("/login").await;
-    assert_eq!(offer.mode, AuthMode::Proxy);
+    let method: LoginMethod = console.get_json("/login").await;
+    assert_eq!(method.mode, AuthMode::Proxy);
 }
 
 #[tokio::test]
@@ -168,29 +168,32 @@ async fn user_lists_and_ends_own_sessions() {
     let console = start_without_zookeeper("").await;
     let [current, lost, third] = console.sign_in_each(["ann", "ann", "ann"]).await;
     let bob = console.sign_in("bob").await;
-    let own: Vec<SignInSession> = current.get_json("/sign-ins").await;
-    assert_eq!(own.len(), 3, "only the user's own sessions: {own:?}");
-    assert_eq!(own.iter().filter(|one| one.current).count(), 1);
-    assert!(own[0].current, "most recently used first");
-    for one in &own {
-        assert!(one.address.is_loopback() && one.age_ms < 60_000 && one.unused_ms <= one.age_ms, "{one:?}");
-        assert!((14 * 60_000..=15 * 60_000).contains(&one.left_ms), "{one:?}");
+    let listed: Vec<SignInSession> = current.get_json("/sign-ins").await;
+    assert_eq!(listed.len(), 3, "only the user's own sessions: {listed:?}");
+    assert_eq!(listed.iter().filter(|session| session.current).count(), 1);
+    assert!(listed[0].current, "most recently used first");
+    for session in &listed {
+        assert!(
+            session.address.is_loopback() && session.age_ms < 60_000 && session.unused_ms <= session.age_ms,
+            "{session:?}"
+        );
+        assert!((14 * 60_000..=15 * 60_000).contains(&session.left_ms), "{session:?}");
         for user in [&current, &lost, &third] {
             let cookie = user.cookie();
-            assert!(!cookie.contains(&one.id), "the id is not the cookie");
+            assert!(!cookie.contains(&session.id), "the id is not the cookie");
         }
-        let replay = console.with_cookie(&format!("zooscope={}", one.id));
+        let replay = console.with_cookie(&format!("zooscope={}", session.id));
         assert_eq!(replay.get("/session").await.status, 401);
     }
 
     // Nobody can end sessions of others, or learn whether an id exists.
-    let there = bob.post(&format!("/sign-ins/{}/end", own[1].id), &json!({})).await;
-    let nowhere = bob.post("/sign-ins/nowhere/end", &json!({})).await;
-    assert_eq!((there.status, &there.text), (404, &nowhere.text));
+    let existing = bob.post(&format!("/sign-ins/{}/end", listed[1].id), &json!({})).await;
+    let unknown = bob.post("/sign-ins/nowhere/end", &json!({})).await;
+    assert_eq!((existing.status, &existing.text), (404, &unknown.text));
     assert_eq!((lost.get("/session").await.status, third.get("/session").await.status), (200, 200));
 
     let sessions: Vec<SignInSession> = lost.get_json("/sign-ins").await;
-    let id = &sessions.iter().find(|one| one.current).unwrap().id;
+    let id = &sessions.iter().find(|session| session.current).unwrap().id;
     let mut stream = lost.stream(Codec::Json).await;
     stream.load(View::Overview).await;
     let end = format!("/sign-ins/{id}/end");
@@ -214,10 +217,10 @@ async fn user_lists_and_ends_own_sessions() {
 async fn user_idle_timeout_overrides_default() {
     let display = users_config(&[("wall", Role::Viewer, false)]).replace("[auth]\nmode = 'static'\n", "");
     let console = start_without_zookeeper(&format!("{display}idle = '7h'\n")).await;
-    let left = async |who: &str| {
-        let user = console.sign_in(who).await;
+    let minutes_left = async |name: &str| {
+        let user = console.sign_in(name).await;
         user.get_json::<Vec<SignInSession>>("/sign-ins").await[0].left_ms / 60_000
     };
-    assert!((6 * 60..=7 * 60).contains(&left("wall").await));
-    assert!((13..=15).contains(&left("vic").await), "other users have the default");
+    assert!((6 * 60..=7 * 60).contains(&minutes_left("wall").await));
+    assert!((13..=15).contains(&minutes_left("vic").await), "other users have the default");
 }

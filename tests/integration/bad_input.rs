@@ -88,7 +88,7 @@ async fn invalid_bodies_are_refused_with_codes() {
         let request = console.request("POST", plans).headers(console.site_headers());
         console.send(request.header("content-type", kind).body(body)).await
     };
-    let with = |key: &str, value: Value| {
+    let action_with = |key: &str, value: Value| {
         let mut action = json!({"type": "release", "path": "/a", "czxid": "1", "version": 0});
         action[key] = value;
         action.to_string().into_bytes()
@@ -99,15 +99,15 @@ async fn invalid_bodies_are_refused_with_codes() {
         (b"null".to_vec(), 400, RefusalCode::BadBody),
         (b"[1,2]".to_vec(), 400, RefusalCode::BadBody),
         (b"\xff\xfe".to_vec(), 400, RefusalCode::BadBody),
-        (with("type", json!("explode")), 400, RefusalCode::BadBody),
-        (with("path", json!("a")), 400, RefusalCode::BadBody),
-        (with("path", json!("/a/../b")), 400, RefusalCode::BadBody),
-        (with("path", json!("/a\u{0}b")), 400, RefusalCode::BadBody),
-        (with("czxid", json!(1)), 400, RefusalCode::BadBody),
-        (with("version", json!("0")), 400, RefusalCode::BadBody),
-        (with("session", json!("12")), 400, RefusalCode::BadBody),
-        (with("more", json!(1)), 400, RefusalCode::BadBody),
-        (with("path", json!("/nowhere")), 409, RefusalCode::Changed),
+        (action_with("type", json!("explode")), 400, RefusalCode::BadBody),
+        (action_with("path", json!("a")), 400, RefusalCode::BadBody),
+        (action_with("path", json!("/a/../b")), 400, RefusalCode::BadBody),
+        (action_with("path", json!("/a\u{0}b")), 400, RefusalCode::BadBody),
+        (action_with("czxid", json!(1)), 400, RefusalCode::BadBody),
+        (action_with("version", json!("0")), 400, RefusalCode::BadBody),
+        (action_with("session", json!("12")), 400, RefusalCode::BadBody),
+        (action_with("more", json!(1)), 400, RefusalCode::BadBody),
+        (action_with("path", json!("/nowhere")), 409, RefusalCode::Changed),
         (vec![b'['; 1_000_000], 400, RefusalCode::BadBody),
         (vec![b'a'; 5 * 1024 * 1024], 413, RefusalCode::TooLarge),
     ] {
@@ -115,7 +115,7 @@ async fn invalid_bodies_are_refused_with_codes() {
         let shown = String::from_utf8_lossy(&body[..body.len().min(80)]).into_owned();
         assert_eq!((reply.status, reply.problem().code), (status, code), "{shown}: {}", reply.text);
     }
-    let reply = send(with("czxid", json!("1")), "text/plain").await;
+    let reply = send(action_with("czxid", json!("1")), "text/plain").await;
     assert_eq!((reply.status, reply.problem().code), (415, RefusalCode::BadMediaType));
     let reply = console.send(console.request("PUT", plans).headers(console.site_headers())).await;
     assert_eq!((reply.status, reply.problem().code), (405, RefusalCode::BadMethod));
@@ -131,16 +131,16 @@ async fn cross_origin_requests_are_refused() {
         headers.iter().fold(request, |request, (name, value)| request.header(*name, *value))
     };
     let origin = console.url("");
-    let foreign = |request| async move {
+    let assert_refused = |request| async move {
         let reply = console.send(request).await;
         assert_eq!((reply.status, reply.problem().code), (403, RefusalCode::ForeignRequest));
     };
-    foreign(post(&[])).await;
-    foreign(post(&[("x-zooscope", "1")])).await;
-    foreign(post(&[("origin", &origin)])).await;
-    foreign(post(&[("origin", "http://evil.example"), ("x-zooscope", "1")])).await;
-    foreign(post(&[("origin", "null"), ("x-zooscope", "1")])).await;
-    foreign(post(&[("origin", &origin), ("x-zooscope", "1"), ("sec-fetch-site", "cross-site")])).await;
+    assert_refused(post(&[])).await;
+    assert_refused(post(&[("x-zooscope", "1")])).await;
+    assert_refused(post(&[("origin", &origin)])).await;
+    assert_refused(post(&[("origin", "http://evil.example"), ("x-zooscope", "1")])).await;
+    assert_refused(post(&[("origin", "null"), ("x-zooscope", "1")])).await;
+    assert_refused(post(&[("origin", &origin), ("x-zooscope", "1"), ("sec-fetch-site", "cross-site")])).await;
     for host in ["evil.example", "127.0.0.1.evil.example:80"] {
         let reply = console.send(console.request("GET", "/clusters").header("host", host)).await;
         assert_eq!((reply.status, reply.problem().code), (421, RefusalCode::ForeignHost), "{host}");
@@ -233,7 +233,7 @@ const WORD_PARAMETERS: [(&str, &str); 13] = [
 ];
 
 fn invalid_number(max: u64) -> impl Strategy<Value = String> {
-    let beyond = (u128::from(max) + 1)..=u128::MAX;
+    let too_large = (u128::from(max) + 1)..=u128::MAX;
     prop_oneof![
         Just("-1".to_owned()),
         Just("NaN".to_owned()),
@@ -241,7 +241,7 @@ fn invalid_number(max: u64) -> impl Strategy<Value = String> {
         Just("0x10".to_owned()),
         Just("9223372036854775808999".to_owned()),
         Just("1".repeat(50_000)),
-        beyond.prop_map(|number| number.to_string()),
+        too_large.prop_map(|number| number.to_string()),
         (i64::MIN..0).prop_map(|number| number.to_string()),
         "[^0-9+&#%]{1,40}".prop_map(String::from),
         "[0-9]{1,4}[.,][0-9]{1,4}",
@@ -257,35 +257,39 @@ async fn invalid_parameters_are_refused_quickly() {
     let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
     let mut runner = TestRunner::deterministic();
     let before = console.resident_kib();
-    let mut took = Vec::new();
-    let mut refused = async |address: String| {
+    let mut durations = Vec::new();
+    let mut assert_refused = async |url: String| {
         let start = Instant::now();
-        let reply = console.get(&address).await;
-        took.push(start.elapsed());
-        let shown: String = address.chars().take(120).collect();
+        let reply = console.get(&url).await;
+        durations.push(start.elapsed());
+        let shown: String = url.chars().take(120).collect();
         // A long value is refused with its header.
         assert!(matches!(reply.status, 400 | 414 | 431), "{shown}: {} {}", reply.status, reply.text);
         assert!(reply.text.len() < 8 * 1024, "{shown}: the value is not repeated completely");
     };
-    for (address, name, max) in NUMBER_PARAMETERS {
+    for (url, name, max) in NUMBER_PARAMETERS {
         for _ in 0..24 {
             let value = sample(&mut runner, &invalid_number(max));
-            refused(format!("{address}{name}={}", encode_query(&value))).await;
+            assert_refused(format!("{url}{name}={}", encode_query(&value))).await;
         }
         if max < u64::MAX {
-            refused(format!("{address}{name}={}", max + 1)).await;
+            assert_refused(format!("{url}{name}={}", max + 1)).await;
         }
-        refused(format!("{address}{name}=1&{name}=2")).await;
-        refused(format!("{address}{name}=1&never={name}")).await;
+        assert_refused(format!("{url}{name}=1&{name}=2")).await;
+        assert_refused(format!("{url}{name}=1&never={name}")).await;
     }
-    for (address, name) in WORD_PARAMETERS {
+    for (url, name) in WORD_PARAMETERS {
         for _ in 0..24 {
             let value = sample(&mut runner, &"[^&#]{1,60}");
-            refused(format!("{address}{name}={}", encode_query(&format!("no-{value}")))).await;
+            assert_refused(format!("{url}{name}={}", encode_query(&format!("no-{value}")))).await;
         }
     }
-    took.sort();
-    assert!(took[took.len() / 2] < Duration::from_millis(250), "{:?}", took[took.len() / 2]);
+    durations.sort();
+    assert!(
+        durations[durations.len() / 2] < Duration::from_millis(250),
+        "{:?}",
+        durations[durations.len() / 2]
+    );
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         assert!(after < before + 32 * 1024, "{before} KiB before, {after} KiB after");
     }
@@ -351,7 +355,7 @@ async fn no_other_spelling_reveals_hidden_path() {
     for other in PATH_SPELLINGS {
         // Decoded once, and encoded twice for a proxy that decodes.
         for text in [encode_once(other), encode_query(other)] {
-            for address in [
+            for url in [
                 node(&text),
                 format!("/clusters/test/node/data?path={text}"),
                 format!("/clusters/test/children?path={text}"),
@@ -359,10 +363,10 @@ async fn no_other_spelling_reveals_hidden_path() {
                 format!("/clusters/test/events?path={text}"),
                 format!("/clusters/test/may?path={text}"),
             ] {
-                let reply = vic.get(&address).await;
+                let reply = vic.get(&url).await;
                 let leaks = reply.text.contains("canary") || reply.text.contains("Y2FuYXJ5");
-                let returns_znode = address.contains("/node") && reply.status == 200;
-                assert!(!leaks && !returns_znode && reply.status != 500, "{address}: {}", reply.text);
+                let returns_znode = url.contains("/node") && reply.status == 200;
+                assert!(!leaks && !returns_znode && reply.status != 500, "{url}: {}", reply.text);
             }
             let action = serde_json::json!({"type": "release", "path": other, "czxid": "1", "version": 0});
             let reply = vic.post("/clusters/test/plans", &action).await;

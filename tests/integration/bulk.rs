@@ -43,10 +43,10 @@ async fn bulk_skips_changed_items() {
     }
     client.set_data(poison[70].path.as_str(), b"changed", None).await.unwrap();
 
-    let begun = console.start_bulk(&plan.digest, &confirmation("130", "k")).await.unwrap();
-    assert_eq!(begun.count, 130);
+    let started = console.start_bulk(&plan.digest, &confirmation("130", "k")).await.unwrap();
+    assert_eq!(started.count, 130);
     let again = console.start_bulk(&plan.digest, &confirmation("130", "k")).await.unwrap();
-    assert_eq!(again.began, begun.began, "a repeated request starts nothing");
+    assert_eq!(again.began, started.began, "a repeated request starts nothing");
     let other = console.start_bulk(&plan.digest, &confirmation("130", "other")).await.unwrap_err();
     assert_eq!(other.code, RefusalCode::BadRequest);
     let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
@@ -105,13 +105,13 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
     assert_eq!(count_items(&client, &["/stop/queue"]).await.len(), 400, "every item exists once");
 }
 
-/// Consumes items until the queue is empty, and returns their data. `work` is the time for each item.
+/// Consumes items until the queue is empty, and returns their data. `work_time` is the time for each item.
 async fn consume_all(
     fixture: &Fixture,
     kazoo: &Peer,
     queue: &str,
     name: &str,
-    work: Duration,
+    work_time: Duration,
 ) -> Vec<String> {
     let client = fixture.client().await;
     kazoo.create_client(name, "LockingQueue", queue, json!({})).await;
@@ -120,7 +120,7 @@ async fn consume_all(
         match kazoo.take(name).await.as_str() {
             Some(data) => {
                 consumed.push(data.to_owned());
-                tokio::time::sleep(work).await;
+                tokio::time::sleep(work_time).await;
                 assert!(kazoo.finish(name).await, "{data}");
             }
             None if child_names(&client, &format!("{queue}/entries")).await.is_empty() => return consumed,
@@ -186,8 +186,8 @@ async fn requeues_beside_consumers_lose_no_items() {
             }
             round += 1;
             // Alternate between items that consumers take soon, and others.
-            let at = if round % 2 == 0 { round % 7 } else { items.len() / 2 };
-            let item = items.swap_remove(at.min(items.len() - 1));
+            let index = if round % 2 == 0 { round % 7 } else { items.len() / 2 };
+            let item = items.swap_remove(index.min(items.len() - 1));
             let Ok(plan) = console.plan(&requeue_action(&item)).await else { continue };
             let executed = console.execute_plan(&plan, &format!("total-{round}")).await;
             moved += usize::from(executed.is_ok_and(|executed| executed.outcome == Outcome::Done));
@@ -224,8 +224,12 @@ async fn unknown_outcome_ends_bulk() {
     eventually("the audit log has all outcomes", BULK_TIMEOUT, async || {
         let reply = console.get("/audit?each=action&outcome=open&limit=100").await;
         let unknown = console.get("/audit?each=action&outcome=unknown&limit=100").await;
-        let none = |text: &str| text.contains("\"items\":[]");
-        if none(&reply.text) && none(&unknown.text) { Ok(()) } else { Err((reply.text, unknown.text)) }
+        let is_empty = |text: &str| text.contains("\"items\":[]");
+        if is_empty(&reply.text) && is_empty(&unknown.text) {
+            Ok(())
+        } else {
+            Err((reply.text, unknown.text))
+        }
     })
     .await;
     let all = count_items(&client, &["/unknown/queue", "/unknown/queue-dead-letter"]).await;

@@ -19,21 +19,21 @@ fn summary(lock: &Lock) -> (String, u32, u32) {
     (lock.path.to_string(), lock.held_by, lock.blocked)
 }
 
-async fn start_turns(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
+async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
     let [mutex, read, write, semaphore] = kinds;
     let mut paths = Vec::new();
     for (name, kind, contenders) in LOCKS {
         let path = format!("/churn/{}/{name}", peer.library);
-        for n in 0..contenders {
-            let object = format!("{path}#{n}");
+        for number in 0..contenders {
+            let object = format!("{path}#{number}");
             let kind = match kind {
-                "rw" if n % 2 == 0 => read,
+                "rw" if number % 2 == 0 => read,
                 "rw" => write,
                 "semaphore" => semaphore,
                 _ => mutex,
             };
             peer.create_client(&object, kind, &path, json!({"leases": 2})).await;
-            let (hold, rest) = (7 + 5 * n, 3 + 2 * n);
+            let (hold, rest) = (7 + 5 * number, 3 + 2 * number);
             peer.command(json!({"do": "turns", "object": object, "hold_ms": hold, "rest_ms": rest})).await;
         }
         paths.push(path);
@@ -45,9 +45,9 @@ async fn start_turns(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
 async fn console_matches_clients_after_churn() {
     let Some(fixture) = Fixture::start().await else { return };
     let (Some(kazoo), Some(curator)) = (fixture.kazoo().await, fixture.curator().await) else { return };
-    let kazoos = start_turns(&kazoo, ["Lock", "ReadLock", "WriteLock", "Semaphore"]).await;
-    let curators =
-        start_turns(&curator, ["InterProcessMutex", "ReadLock", "WriteLock", "InterProcessSemaphoreV2"])
+    let kazoo_locks = start_lock_loops(&kazoo, ["Lock", "ReadLock", "WriteLock", "Semaphore"]).await;
+    let curator_locks =
+        start_lock_loops(&curator, ["InterProcessMutex", "ReadLock", "WriteLock", "InterProcessSemaphoreV2"])
             .await;
     kazoo.connect_client("producer").await;
     kazoo.create("producer", "queue", "Queue", "/churn/queue", json!({})).await;
@@ -74,10 +74,10 @@ async fn console_matches_clients_after_churn() {
     kazoo.command(json!({"do": "settle"})).await;
     curator.command(json!({"do": "settle"})).await;
 
-    for path in &kazoos {
+    for path in &kazoo_locks {
         matching_lock(&fixture.console, &kazoo, path).await;
     }
-    for path in &curators {
+    for path in &curator_locks {
         matching_lock(&fixture.console, &curator, path).await;
     }
     for (object, path) in [("queue", "/churn/queue"), ("locking", "/churn/locking")] {

@@ -14,7 +14,7 @@ use crate::queue_fixture::{child_names, create_items};
 async fn expect(command: &str, variables: &[(&str, &str)], code: i32, text: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
     eventually(command, TIMEOUT, async || match run_command_with_env(&arguments, variables).await {
-        (Some(own), output) if own == code && output.contains(text) => Ok(output),
+        (Some(actual), output) if actual == code && output.contains(text) => Ok(output),
         other => Err(other),
     })
     .await
@@ -93,11 +93,11 @@ async fn actions_obey_roles_confirmations_and_approvals() {
     let waiter = kazoo.create_client("b", "Lock", "/locks/pay", json!({})).await;
     kazoo.queue_up(&client, "/locks/pay", &["a", "b"]).await;
     let url = fixture.console.url("");
-    let [nobody, viewer, operator] =
+    let [anonymous, viewer, operator] =
         &["", "viewer", "operator"].map(|token| [("ZOOSCOPE_URL", &*url), ("ZOOSCOPE_TOKEN", token)]);
     expect("who /locks/pay", viewer, 0, &waiter).await;
     let release = &format!("release /locks/pay --session {holder} --reason hangs --confirm pay");
-    expect(release, nobody, 2, "set ZOOSCOPE_TOKEN").await;
+    expect(release, anonymous, 2, "set ZOOSCOPE_TOKEN").await;
     expect(release, viewer, 1, "(forbidden)").await;
     expect(&release.replace(&holder, &waiter), operator, 1, "(not_holder)").await;
     expect("release /locks/pay --reason hangs", operator, 2, "add --confirm").await;

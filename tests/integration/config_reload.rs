@@ -42,8 +42,8 @@ async fn role_change_ends_session() {
     let viewer = config_with_ann_as_viewer(&before);
     let start = Instant::now();
     console.reload_config(&viewer);
-    let (reported, _) = stream.wait_until_closed(TIMEOUT).await;
-    assert!(reported.unwrap().contains("sign in again") && start.elapsed() < TIMEOUT);
+    let (reason, _) = stream.wait_until_closed(TIMEOUT).await;
+    assert!(reason.unwrap().contains("sign in again") && start.elapsed() < TIMEOUT);
     assert_eq!(ann.get("/session").await.status, 401);
     let ann = console.sign_in("ann").await;
     assert_eq!(ann.get_json::<UserBody>("/session").await.role, Role::Viewer);
@@ -56,12 +56,12 @@ async fn role_change_ends_session() {
     assert!(text.contains(&hash), "{hash}: {text}");
     assert!(text.contains("requires a restart"), "the refused reload is logged too: {text}");
 
-    let gone: String = {
+    let without_vic: String = {
         let start = viewer.find("[[auth.user]]\nname = 'vic'").unwrap();
         let end = viewer[start + 5..].find("[[auth.user]]").map_or(viewer.len(), |end| start + 5 + end);
         [&viewer[..start], &viewer[end..]].concat()
     };
-    console.reload_config(&gone);
+    console.reload_config(&without_vic);
     eventually("vic's session has ended", TIMEOUT, async || match vic.get("/session").await.status {
         401 => Ok(()),
         status => Err(status),
@@ -106,8 +106,8 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
         let ended = bob.wait_for_bulk(&plan.digest, TIMEOUT).await;
         if demoted {
             assert_eq!((ended.state, ended.done, ended.failed, ended.left), (BulkState::Broken, 50, 50, 20));
-            let because = ended.because.unwrap();
-            assert!(because.contains("ann no longer has the role operator"), "{because}");
+            let reason = ended.because.unwrap();
+            assert!(reason.contains("ann no longer has the role operator"), "{reason}");
         } else {
             assert_eq!((ended.state, ended.done), (BulkState::Done, 120));
         }
@@ -142,8 +142,8 @@ async fn new_deny_rule_applies_to_open_streams() {
                     let client = client.clone();
                     async move {
                         for number in 0_u64.. {
-                            let at = format!("/secretive/canary{:06}", (number * 16 + lane) % 40);
-                            client.set_data(&at, b"canary", None).await.ok();
+                            let znode = format!("/secretive/canary{:06}", (number * 16 + lane) % 40);
+                            client.set_data(&znode, b"canary", None).await.ok();
                         }
                     }
                 });
@@ -174,24 +174,26 @@ async fn new_deny_rule_applies_to_open_streams() {
     let denied = "[[policy]]\npath = '/secretive/**'\ndeny = { viewer = ['view'] }\n";
     console.reload_config(&format!("{}{denied}", console.read_config()));
     let revoked = Instant::now();
-    let all = |stream: &StreamClient| [journal, children, top].map(|id| content_json(stream, id)).concat();
-    while all(&stream).contains("canary") || all(&stream).contains("secretive") {
+    let all_views =
+        |stream: &StreamClient| [journal, children, top].map(|id| content_json(stream, id)).concat();
+    while all_views(&stream).contains("canary") || all_views(&stream).contains("secretive") {
         let left = TIMEOUT.saturating_sub(revoked.elapsed());
-        tokio::time::timeout(left, stream.next()).await.unwrap_or_else(|_| panic!("still: {}", all(&stream)));
+        tokio::time::timeout(left, stream.next())
+            .await
+            .unwrap_or_else(|_| panic!("still: {}", all_views(&stream)));
     }
     let end = Instant::now() + Duration::from_secs(2);
     while Instant::now() < end {
         tokio::time::timeout(Duration::from_millis(200), stream.next()).await.ok();
-        let reported = all(&stream);
-        assert!(!reported.contains("canary") && !reported.contains("secretive"), "{reported}");
+        let shown = all_views(&stream);
+        assert!(!shown.contains("canary") && !shown.contains("secretive"), "{shown}");
     }
     assert!(newest().await.as_u64().unwrap() > before, "events continue");
-    for address in
-        ["events?limit=1000", "children?path=/", "locks?q=canary", "findings", "node?path=/secretive"]
+    for url in ["events?limit=1000", "children?path=/", "locks?q=canary", "findings", "node?path=/secretive"]
     {
-        let reply = vic.get(&format!("/clusters/{CLUSTER}/{address}")).await;
-        assert!(!reply.text.contains("canary"), "{address}: {}", reply.text);
-        assert!(!reply.text.contains("secretive") || reply.status == 404, "{address}: {}", reply.text);
+        let reply = vic.get(&format!("/clusters/{CLUSTER}/{url}")).await;
+        assert!(!reply.text.contains("canary"), "{url}: {}", reply.text);
+        assert!(!reply.text.contains("secretive") || reply.status == 404, "{url}: {}", reply.text);
     }
     load.abort();
 }

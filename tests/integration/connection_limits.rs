@@ -17,28 +17,32 @@ pub(crate) async fn read_until_closed(mut socket: TcpStream) -> String {
 async fn time_request(socket: &mut TcpStream) -> Duration {
     let start = Instant::now();
     socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
-    let mut answer = vec![0; 4_096];
+    let mut response = vec![0; 4_096];
     let length =
-        tokio::time::timeout(Duration::from_secs(5), socket.read(&mut answer)).await.unwrap().unwrap();
-    assert!(answer[..length].starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&answer[..length]));
+        tokio::time::timeout(Duration::from_secs(5), socket.read(&mut response)).await.unwrap().unwrap();
+    assert!(
+        response[..length].starts_with(b"HTTP/1.1 200"),
+        "{}",
+        String::from_utf8_lossy(&response[..length])
+    );
     start.elapsed()
 }
 
 /// A single request may be slow on a busy machine.
 async fn median_request_time(socket: &mut TcpStream) -> Duration {
-    let mut took = Vec::new();
+    let mut durations = Vec::new();
     for _ in 0..100 {
-        took.push(time_request(socket).await);
+        durations.push(time_request(socket).await);
     }
-    took.sort();
-    took[50]
+    durations.sort();
+    durations[50]
 }
 
 #[tokio::test]
 async fn excess_connections_are_refused() {
     let console = Console::start_with_config(NO_ZOOKEEPER, "[limits]\nsockets = 100\n").await;
     let mut healthy = TcpStream::connect(console.address()).await.unwrap();
-    let usual = median_request_time(&mut healthy).await;
+    let baseline = median_request_time(&mut healthy).await;
     let before = console.resident_kib();
     // Use all connections.
     let mut idle = Vec::new();
@@ -50,23 +54,23 @@ async fn excess_connections_are_refused() {
         idle.push(socket);
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
-    let (mut reported, start) = (0, Instant::now());
+    let (mut refused, start) = (0, Instant::now());
     for _ in 0..1_200 {
-        let answer = read_until_closed(TcpStream::connect(console.address()).await.unwrap()).await;
+        let response = read_until_closed(TcpStream::connect(console.address()).await.unwrap()).await;
         assert!(
-            answer.is_empty() || answer.starts_with("HTTP/1.1 503") && answer.contains("Retry-After"),
-            "{answer}"
+            response.is_empty() || response.starts_with("HTTP/1.1 503") && response.contains("Retry-After"),
+            "{response}"
         );
-        reported += usize::from(!answer.is_empty());
+        refused += usize::from(!response.is_empty());
         // An idle connection would be closed after ten seconds.
         time_request(&mut healthy).await;
         if start.elapsed() > Duration::from_secs(6) {
             break;
         }
     }
-    assert!(reported >= 20, "{reported} connections were refused with 503");
-    let now = median_request_time(&mut healthy).await;
-    assert!(now < usual * 2 + Duration::from_millis(50), "{usual:?} before, {now:?} now");
+    assert!(refused >= 20, "{refused} connections were refused with 503");
+    let under_load = median_request_time(&mut healthy).await;
+    assert!(under_load < baseline * 2 + Duration::from_millis(50), "{baseline:?} before, {under_load:?} now");
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         assert!(after < before + 32 * 1024, "{before} KiB before, {after} KiB after");
     }
@@ -79,8 +83,8 @@ async fn excess_connections_are_refused() {
 async fn try_request(console: &Console) -> Result<(), String> {
     let mut socket = TcpStream::connect(console.address()).await.map_err(|error| error.to_string())?;
     socket.write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await.ok();
-    let answer = read_until_closed(socket).await;
-    if answer.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(answer) }
+    let response = read_until_closed(socket).await;
+    if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(response) }
 }
 
 /// Each response has almost a megabyte: more than the kernel buffers.

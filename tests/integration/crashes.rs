@@ -19,9 +19,9 @@ use crate::mirror::assert_matches_tree;
 use crate::queue_fixture::{child_names, count_items, create_items, dead_letter_action, requeue_action};
 use crate::znode_actions::{bulk_deletion, read_tree, restore_job};
 
-/// In the order of an execution. `on_its_way` kills while the transaction is being sent.
+/// In the order of an execution. `in_flight` kills while the transaction is being sent.
 const FAILPOINTS: [&str; 9] =
-    ["reviewed", "intent", "read", "prepared", "kept", "read_again", "committed", "concluded", "on_its_way"];
+    ["reviewed", "intent", "read", "prepared", "kept", "read_again", "committed", "concluded", "in_flight"];
 const OPERATIONS: [Operation; 4] =
     [Operation::Requeue, Operation::DeadLetter, Operation::Bulk, Operation::DeleteTree];
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -45,9 +45,9 @@ enum Victim {
 fn crash_case(round: u32) -> (Operation, &'static str, Victim) {
     // This stride visits every combination before it repeats one.
     let all = u32::try_from(OPERATIONS.len() * FAILPOINTS.len() * 2).unwrap();
-    let at = usize::try_from(round * 23 % all).unwrap();
-    let victim = if at % 2 == 0 { Victim::Console } else { Victim::ZooKeeper };
-    (OPERATIONS[at / 2 % OPERATIONS.len()], FAILPOINTS[at / 2 / OPERATIONS.len()], victim)
+    let index = usize::try_from(round * 23 % all).unwrap();
+    let victim = if index % 2 == 0 { Victim::Console } else { Victim::ZooKeeper };
+    (OPERATIONS[index / 2 % OPERATIONS.len()], FAILPOINTS[index / 2 / OPERATIONS.len()], victim)
 }
 
 #[test]
@@ -77,13 +77,13 @@ async fn start_operation(console: &Console, operation: Operation, queue: &str, k
 }
 
 /// Stops the console when it reaches a failpoint for the nth time.
-fn arm(console: &Console, point: &str, time: u32) {
-    console.arm_failpoint(if point == "on_its_way" { "read_again" } else { point }, time);
+fn arm(console: &Console, point: &str, nth: u32) {
+    console.arm_failpoint(if point == "in_flight" { "read_again" } else { point }, nth);
 }
 
 async fn wait_for_failpoint(console: &Console, point: &str, round: u32) {
     console.wait_for_failpoint().await;
-    if point == "on_its_way" {
+    if point == "in_flight" {
         console.disarm_failpoint();
         tokio::time::sleep(Duration::from_micros(u64::from(round * 397 % 6_000))).await;
     }
@@ -99,12 +99,12 @@ async fn wait_for_outcomes(console: &Console, what: &str) {
 
 async fn open_intents(console: &Console) -> Vec<String> {
     let items = console.audit().await.items;
-    let ended = |id: &str| {
-        let outcomes = items.iter().filter(|line| line.audit_id == id);
-        outcomes.filter_map(|line| line.outcome.as_deref()).any(|outcome| outcome != "unknown")
+    let has_outcome = |id: &str| {
+        let outcomes = items.iter().filter(|entry| entry.audit_id == id);
+        outcomes.filter_map(|entry| entry.outcome.as_deref()).any(|outcome| outcome != "unknown")
     };
-    let ids: BTreeSet<&String> = items.iter().map(|line| &line.audit_id).collect();
-    ids.into_iter().filter(|id| !ended(id)).cloned().collect()
+    let ids: BTreeSet<&String> = items.iter().map(|entry| &entry.audit_id).collect();
+    ids.into_iter().filter(|id| !has_outcome(id)).cloned().collect()
 }
 
 async fn crash(fixture: &mut Fixture, round: u32) {
@@ -147,24 +147,24 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     wait_for_outcomes(&fixture.console, &what).await;
     // The old session may have expired.
     let client = fixture.client().await;
-    let lines = fixture.console.audit().await.items;
+    let entries = fixture.console.audit().await.items;
     let is_deleted = operation == Operation::DeleteTree && child_names(&client, &queue).await.is_empty();
     if is_deleted {
-        let is_deletion = |line: &&AuditEntry| {
-            line.path.as_deref() == Some(&queue) && line.outcome.as_deref() == Some("done")
+        let is_deletion = |entry: &&AuditEntry| {
+            entry.path.as_deref() == Some(&queue) && entry.outcome.as_deref() == Some("done")
         };
-        let audit_id = lines.iter().find(is_deletion).expect("the deletion is in the log").audit_id.clone();
+        let audit_id = entries.iter().find(is_deletion).expect("the deletion is in the log").audit_id.clone();
         fixture.console.execute_action(&Action::Restore(Restore { audit_id })).await;
     }
     let all = count_items(&client, &[&queue, &dead_letters]).await;
-    let there: BTreeSet<&String> = all.keys().collect();
-    assert_eq!(there, expected.iter().collect(), "{what}: no item is lost or new");
+    let actual: BTreeSet<&String> = all.keys().collect();
+    assert_eq!(actual, expected.iter().collect(), "{what}: no item is lost or new");
     assert!(all.values().all(|times| *times == 1), "{what}: no item exists twice: {all:?}");
     // The audit log agrees with the tree.
     let in_queue = |path: &str| path == queue || path.starts_with(&format!("{queue}/"));
-    let done = lines
-        .iter()
-        .filter(|line| line.path.as_deref().is_some_and(in_queue) && line.outcome.as_deref() == Some("done"));
+    let done = entries.iter().filter(|entry| {
+        entry.path.as_deref().is_some_and(in_queue) && entry.outcome.as_deref() == Some("done")
+    });
     let moved = match operation {
         Operation::Requeue => {
             usize::from(!child_names(&client, &queue).await.contains(&"entry-100-0000000001".to_owned()))
@@ -188,9 +188,9 @@ async fn crash_never_loses_or_duplicates_items() {
 }
 
 /// Creates znodes and replaces data until the console is back. Returns the data that ZooKeeper has accepted.
-async fn write_until(client: &Client, root: &str, is_back: &Cell<bool>) -> BTreeMap<String, Vec<u8>> {
+async fn write_until(client: &Client, root: &str, is_restarted: &Cell<bool>) -> BTreeMap<String, Vec<u8>> {
     let mut written = BTreeMap::new();
-    for number in (0..).take_while(|_| !is_back.get()) {
+    for number in (0..).take_while(|_| !is_restarted.get()) {
         // Nothing prevents the deletion of the other two directories.
         let (directory, data) = (format!("{root}/{}", number % 3), number.to_string().into_bytes());
         let (path, result) = if number % 2 == 0 {
@@ -229,23 +229,23 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
     // After the first transaction.
     arm(console, point, 2);
-    let is_back = Cell::new(false);
+    let is_restarted = Cell::new(false);
     let crash = async {
         console.start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, "crash")).await.unwrap();
         wait_for_failpoint(console, point, round).await;
         console.crash().await;
         console.wait_until_live(RECOVERY_TIMEOUT).await;
-        is_back.set(true);
+        is_restarted.set(true);
     };
-    let ((), written) = tokio::join!(crash, write_until(&client, &root, &is_back));
+    let ((), written) = tokio::join!(crash, write_until(&client, &root, &is_restarted));
     expected.extend(written);
     wait_for_outcomes(console, &what).await;
     assert_matches_tree(console, &client, &root, RECOVERY_TIMEOUT).await;
     restore_job(console, &plan.digest).await;
     let found = read_tree(&client, &root).await;
     let differs = |path: &&String| expected.get(*path) != found.get(*path);
-    let differ: BTreeSet<_> = expected.keys().chain(found.keys()).filter(differs).collect();
-    assert!(differ.is_empty(), "{what}: {differ:?}");
+    let differences: BTreeSet<_> = expected.keys().chain(found.keys()).filter(differs).collect();
+    assert!(differences.is_empty(), "{what}: {differences:?}");
 }
 
 #[tokio::test]

@@ -8,9 +8,15 @@ use crate::curator_recipes::fixture;
 use crate::lock_fixture::{LockFixture, strings};
 
 /// The second part of each item has the options of `put`.
-async fn put_items(fixture: &LockFixture, path: &str, kind: &str, more: Value, items: &[(&str, Value)]) {
+async fn put_items(
+    fixture: &LockFixture,
+    path: &str,
+    kind: &str,
+    queue_options: Value,
+    items: &[(&str, Value)],
+) {
     let name = format!("{path} producer");
-    fixture.peer.create_client(&name, kind, path, more).await;
+    fixture.peer.create_client(&name, kind, path, queue_options).await;
     for (number, (data, options)) in items.iter().enumerate() {
         fixture.peer.put_with(&name, data, options.clone()).await;
         // Items are added in the background, so wait for each.
@@ -141,8 +147,8 @@ async fn sharded_queue_is_shown_as_separate_queues() {
     for data in ["first", "second"] {
         peer.put("sharder", data).await;
     }
-    let answer = peer.command(json!({"do": "shards", "object": "sharder"})).await;
-    let [shard] = strings(&answer["shards"])[..] else { panic!("one shard: {answer}") };
+    let reply = peer.command(json!({"do": "shards", "object": "sharder"})).await;
+    let [shard] = strings(&reply["shards"])[..] else { panic!("one shard: {reply}") };
     fixture.wait_for_depth(shard, 2, None).await;
     assert_eq!(fixture.item_texts(shard).await, ["first", "second"]);
     fixture.assert_not_recognised(path).await;

@@ -62,7 +62,7 @@ async fn reentrant_mutex_has_one_member() {
 }
 
 #[tokio::test]
-async fn two_threads_of_one_client_are_no_deadlock() {
+async fn two_threads_of_one_client_do_not_deadlock() {
     let Some(fixture) = fixture().await else { return };
     let (path, peer) = ("/curator/threads", &fixture.peer);
     let session = peer.connect_client("threads").await;
@@ -76,8 +76,8 @@ async fn two_threads_of_one_client_are_no_deadlock() {
         assert_eq!(body.session.unwrap().to_string(), session);
     }
     let deadlocks: Vec<Deadlock> = fixture.console().get_json("/clusters/test/deadlocks").await;
-    let about_it = deadlocks.iter().flat_map(|deadlock| &deadlock.members);
-    assert!(about_it.into_iter().all(|member| member.session.to_string() != session), "{deadlocks:?}");
+    let members = deadlocks.iter().flat_map(|deadlock| &deadlock.members);
+    assert!(members.into_iter().all(|member| member.session.to_string() != session), "{deadlocks:?}");
     fixture.hand_over("thread 1", &["thread 2"]).await;
     fixture.wait_for_order(path, &identities(&lock.holders), &[]).await;
 }
@@ -96,16 +96,16 @@ async fn revocation_request_keeps_holder() {
     let watches = fixture.watches().await;
     assert!(watches[holder.path.as_str()].contains(&fixture.session_of("revocable").await), "{watches:?}");
 
-    let ask = json!({"do": "revoke", "object": "impatient", "path": holder.path});
-    peer.command(ask).await;
+    let revoke = json!({"do": "revoke", "object": "impatient", "path": holder.path});
+    peer.command(revoke).await;
     eventually("the library has received the request", TIMEOUT, async || {
-        let reported = fixture.library_state("revocable").await;
-        if reported["revocations"] == 1 { Ok(()) } else { Err(reported) }
+        let state = fixture.library_state("revocable").await;
+        if state["revocations"] == 1 { Ok(()) } else { Err(state) }
     })
     .await;
-    let asked = fixture.console().wait_for_lock(path, |lock| lock.holders[0].version == 1).await;
-    assert_eq!(asked.holders[0].path, holder.path, "the request does not release the lock");
-    assert_eq!(asked.holders[0].identity, None, "the request is not an identity");
+    let revoked = fixture.console().wait_for_lock(path, |lock| lock.holders[0].version == 1).await;
+    assert_eq!(revoked.holders[0].path, holder.path, "the request does not release the lock");
+    assert_eq!(revoked.holders[0].identity, None, "the request is not an identity");
     fixture.hand_over("revocable", &["impatient"]).await;
     fixture.verified_lock(path).await;
 }
@@ -171,8 +171,8 @@ async fn semaphore_capacity_follows_shared_count() {
     // Only the pending lease of the third shows that there is no room.
     eventually("two hold and one waits", TIMEOUT, async || {
         let lock = fixture.verified_lock(path).await.lock;
-        let reported = (lock.capacity, lock.held_by, lock.blocked);
-        if reported == (Some(2), 2, 1) { Ok(()) } else { Err(reported) }
+        let state = (lock.capacity, lock.held_by, lock.blocked);
+        if state == (Some(2), 2, 1) { Ok(()) } else { Err(state) }
     })
     .await;
 }
@@ -190,12 +190,12 @@ pub(crate) async fn wait_for_pending_lease(fixture: &LockFixture, path: &str) ->
 /// The first `leases` contenders hold immediately.
 pub(crate) async fn queue_for_leases(fixture: &LockFixture, path: &str, names: &[String], leases: usize) {
     let observer = fixture.base.client().await;
-    for (ahead, name) in names.iter().enumerate() {
+    for (index, name) in names.iter().enumerate() {
         fixture.peer.start_acquiring(name).await;
-        if ahead < leases {
+        if index < leases {
             fixture.peer.wait_for_state(name, ObjectState::Holding).await;
         } else {
-            zookeeper::wait_for_children(&observer, &format!("{path}/locks"), ahead + 1 - leases).await;
+            zookeeper::wait_for_children(&observer, &format!("{path}/locks"), index + 1 - leases).await;
         }
     }
 }
@@ -251,8 +251,8 @@ async fn multi_lock_is_shown_at_each_path() {
     let Some(fixture) = fixture().await else { return };
     let peer = &fixture.peer;
     let [a, b, c] = ["/curator/multi-a", "/curator/multi-b", "/curator/multi-c"];
-    for (name, of) in [("holds a and b", [a, b]), ("holds c, wants a", [c, a])] {
-        peer.create_client(name, "InterProcessMultiLock", of[0], json!({"paths": of})).await;
+    for (name, paths) in [("holds a and b", [a, b]), ("holds c, wants a", [c, a])] {
+        peer.create_client(name, "InterProcessMultiLock", paths[0], json!({"paths": paths})).await;
     }
     peer.start_acquiring("holds a and b").await;
     peer.wait_for_state("holds a and b@/curator/multi-a", ObjectState::Holding).await;
@@ -264,20 +264,20 @@ async fn multi_lock_is_shown_at_each_path() {
     let [first, second] = ["holds a and b@/curator/multi-a", "holds c, wants a@/curator/multi-c"];
     let (first, second) = (fixture.session_of(first).await, fixture.session_of(second).await);
     eventually("it holds one lock and waits for the other", TIMEOUT, async || {
-        let mut reported = Vec::new();
+        let mut state = Vec::new();
         for path in [a, b, c] {
             let lock = fixture.console().lock(path).await;
             let sessions = |members: &[zooscope_protocol::Member]| {
                 members.iter().map(|member| member.session.unwrap().to_string()).collect::<Vec<_>>()
             };
-            reported.push(lock.map(|lock| (sessions(&lock.lock.holders), sessions(&lock.lock.waiters))));
+            state.push(lock.map(|lock| (sessions(&lock.lock.holders), sessions(&lock.lock.waiters))));
         }
         let expected = [
             Some((vec![first.clone()], vec![second.clone()])),
             Some((vec![first.clone()], vec![])),
             Some((vec![second.clone()], vec![])),
         ];
-        if reported == expected { Ok(()) } else { Err(reported) }
+        if state == expected { Ok(()) } else { Err(state) }
     })
     .await;
     peer.release("holds a and b").await.unwrap();
@@ -296,9 +296,9 @@ async fn elections_have_one_leader() {
         for leader in 0..2 {
             let lock = fixture.verified_lock(path).await;
             assert!(lock.lock.recipe.0.contains(&format!("curator.{kind}")), "{}", lock.lock.recipe);
-            let reported = fixture.library_state(&names[leader]).await;
-            assert_eq!(reported["leader"], *names[leader]);
-            assert_eq!(contender_names(&lock), strings(&reported["participants"]));
+            let state = fixture.library_state(&names[leader]).await;
+            assert_eq!(state["leader"], *names[leader]);
+            assert_eq!(contender_names(&lock), strings(&state["participants"]));
             // A LeaderSelector is stored like a mutex.
             assert_eq!(lock.lock.kind == LockKind::Election, kind == "LeaderLatch");
             fixture.hand_over(&names[leader], &[&names[leader + 1]]).await;
@@ -309,7 +309,7 @@ async fn elections_have_one_leader() {
 }
 
 #[tokio::test]
-async fn barrier_is_no_lock() {
+async fn barrier_is_not_a_lock() {
     let Some(fixture) = fixture().await else { return };
     fixture.verify_barrier("/curator/barrier", "DistributedBarrier").await;
 }
@@ -337,8 +337,8 @@ async fn group_members_are_present() {
     assert!(lock.recipe.0.contains(&"curator.GroupMember".to_owned()), "{}", lock.recipe);
     assert_states(&lock.holders, MemberState::Present);
     eventually("the library lists all members", TIMEOUT, async || {
-        let reported = fixture.library_state(names[0]).await;
-        if strings(&reported["members"]) == names { Ok(()) } else { Err(reported) }
+        let state = fixture.library_state(names[0]).await;
+        if strings(&state["members"]) == names { Ok(()) } else { Err(state) }
     })
     .await;
     // A group with one member looks like any ephemeral znode.
@@ -349,7 +349,7 @@ async fn group_members_are_present() {
 }
 
 #[tokio::test]
-async fn counters_and_persistent_nodes_are_no_locks() {
+async fn counters_and_persistent_nodes_are_not_locks() {
     let Some(fixture) = fixture().await else { return };
     let peer = &fixture.peer;
     peer.connect_client("numbers").await;
@@ -361,8 +361,8 @@ async fn counters_and_persistent_nodes_are_no_locks() {
             peer.command(json!({"do": "add", "object": path, "amount": amount})).await;
         }
         eventually(&format!("{path} is 3"), TIMEOUT, async || {
-            let reported = fixture.library_state(path).await;
-            if reported["value"] == 3 { Ok(()) } else { Err(reported) }
+            let state = fixture.library_state(path).await;
+            if state["value"] == 3 { Ok(()) } else { Err(state) }
         })
         .await;
         fixture.assert_not_recognised(path).await;
@@ -374,12 +374,12 @@ async fn counters_and_persistent_nodes_are_no_locks() {
     let numbered = [("numbered", "EPHEMERAL_SEQUENTIAL", false), ("both", "EPHEMERAL_SEQUENTIAL", true)];
     for (name, mode, protection) in nodes.into_iter().chain(numbered) {
         let path = format!("/curator/nodes-{name}/node");
-        let more = json!({"mode": mode, "protection": protection});
-        peer.create("numbers", &path, "PersistentNode", &path, more).await;
+        let options = json!({"mode": mode, "protection": protection});
+        peer.create("numbers", &path, "PersistentNode", &path, options).await;
         peer.start_acquiring(&path).await;
         let created = eventually("the znode is created", TIMEOUT, async || {
-            let reported = fixture.library_state(&path).await;
-            reported["path"].as_str().map(str::to_owned).ok_or(reported)
+            let state = fixture.library_state(&path).await;
+            state["path"].as_str().map(str::to_owned).ok_or(state)
         })
         .await;
         fixture.assert_not_recognised(&created).await;

@@ -38,12 +38,12 @@ async fn cure_frees_wedged_semaphore() {
     // Deleting the first znode of the inner lock is what wedges the semaphore.
     let observer = fixture.base.client().await;
     let session = lock.waiters[0].session;
-    let places = zookeeper::wait_for_children(&observer, &format!("{path}/locks"), 2).await;
-    for place in places {
-        let place = format!("{path}/locks/{place}");
-        let owner = observer.check_stat(&place).await.unwrap().map(|stat| stat.ephemeral_owner);
+    let contenders = zookeeper::wait_for_children(&observer, &format!("{path}/locks"), 2).await;
+    for contender in contenders {
+        let contender = format!("{path}/locks/{contender}");
+        let owner = observer.check_stat(&contender).await.unwrap().map(|stat| stat.ephemeral_owner);
         if owner == session.map(|session| session.0) {
-            observer.delete(&place, None).await.unwrap();
+            observer.delete(&contender, None).await.unwrap();
         }
     }
     zookeeper::wait_for_children(&observer, &format!("{path}/leases"), 3).await;
@@ -76,8 +76,8 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
     let reader = fixture.base.client().await;
     zookeeper::put(&reader, path, b"").await;
-    let place = format!("{path}/{}__rlock__", "5e".repeat(16));
-    let place = create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &place, b"old reader").await;
+    let contender = format!("{path}/{}__rlock__", "5e".repeat(16));
+    let contender = create_sequential(&reader, &EPHEMERAL_SEQUENTIAL, &contender, b"old reader").await;
     let names = fixture.create_contenders(path, &["WriteLock"], json!({})).await;
     peer.start_acquiring(&names[0]).await;
     let observer = fixture.base.client().await;
@@ -86,20 +86,20 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
     let (_, _, watcher) = reader.get_and_watch_data(&format!("{path}/{writer}")).await.unwrap();
 
     let lock = fixture.console().wait_for_lock(path, |lock| lock.blocked == 1).await;
-    let waiting = &lock.waiters[0];
-    let early = fixture.console().plan(&release_action(waiting)).await.unwrap_err();
-    assert_eq!(early.code, RefusalCode::NotHolder, "waiters cannot be released");
+    let waiter = &lock.waiters[0];
+    let refused = fixture.console().plan(&release_action(waiter)).await.unwrap_err();
+    assert_eq!(refused.code, RefusalCode::NotHolder, "waiters cannot be released");
     let cure = wait_for_cure(fixture, path, Duration::from_secs(20)).await;
     assert!(cure.offered && cure.why.contains("kazoo before 2.9"), "{cure:?}");
-    let found = fixture.console().lock(path).await.unwrap().lock.findings;
-    assert!(found.iter().any(|finding| finding.code == "watches_later"), "{found:?}");
+    let findings = fixture.console().lock(path).await.unwrap().lock.findings;
+    assert!(findings.iter().any(|finding| finding.code == "watches_later"), "{findings:?}");
     let (plan, _) = fixture.console().execute_action(&Action::Cure(cure.target.unwrap())).await;
     assert_eq!(clause_codes(&plan), ["cure", "no_undo", "reader_goes_on", "queues_again"]);
     let event = tokio::time::timeout(TIMEOUT, watcher.changed()).await.expect("the reader is notified");
     assert_eq!(event.event_type, EventType::NodeDeleted);
     // The writer still waits for the reader.
     assert_eq!(peer.report().await.get(&names[0]).unwrap().state, ObjectState::Waiting);
-    reader.delete(&place, None).await.unwrap();
+    reader.delete(&contender, None).await.unwrap();
     peer.wait_for_state(&names[0], ObjectState::Holding).await;
     peer.release(&names[0]).await.unwrap();
 }

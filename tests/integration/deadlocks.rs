@@ -17,9 +17,9 @@ async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Option<Peer>) -> Option<(
 }
 
 /// Objects are named `CLIENT@PATH`.
-async fn create_object(peer: &Peer, client: &str, kind: &str, path: &str, more: Value) -> String {
+async fn create_object(peer: &Peer, client: &str, kind: &str, path: &str, options: Value) -> String {
     let name = format!("{client}@{path}");
-    peer.create(client, &name, kind, path, more).await;
+    peer.create(client, &name, kind, path, options).await;
     name
 }
 
@@ -46,7 +46,7 @@ async fn acquire_in(fixture: &Fixture, peer: &Peer, object: &str, directory: &st
 /// `waiting` are the expected edges of the wait graph. Checks again after a later change.
 async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
     let expected: BTreeSet<_> =
-        waiting.iter().map(|(who, whom)| ((*who).to_owned(), (*whom).to_owned())).collect();
+        waiting.iter().map(|(waiter, blocker)| ((*waiter).to_owned(), (*blocker).to_owned())).collect();
     let edges = || async {
         let graph = get_waits(fixture).await;
         let edges = graph.edges.iter().map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()));
@@ -80,8 +80,8 @@ async fn deadlock_is_reported_with_its_cycle() {
     assert_eq!(get_deadlocks(&fixture).await, Vec::new(), "a single wait is no deadlock");
     acquire_in(&fixture, &peer, &bob_a, "/a", 2).await;
     acquire_in(&fixture, &peer, &cleo_a, "/a", 3).await;
-    let reported = wait_for_confirmed_deadlock(&fixture).await;
-    let cycle: BTreeSet<_> = reported
+    let deadlock = wait_for_confirmed_deadlock(&fixture).await;
+    let cycle: BTreeSet<_> = deadlock
         .members
         .iter()
         .map(|member| {
@@ -91,7 +91,7 @@ async fn deadlock_is_reported_with_its_cycle() {
         .collect();
     assert_eq!(cycle, BTreeSet::from([(ann.clone(), "ann", "/a", "/b"), (bob.clone(), "bob", "/b", "/a")]));
     // `/a` has two waiters and `/b` has one, so releasing `/b` is cheaper.
-    let victim = reported.victim.expect("a victim");
+    let victim = deadlock.victim.expect("a victim");
     assert_eq!((&victim.session.to_string(), victim.lock.as_str()), (&bob, "/b"), "{}", victim.sentence);
 
     let graph = get_waits(&fixture).await;
@@ -131,7 +131,7 @@ async fn first_findings_reply_includes_old_deadlock() {
 }
 
 #[tokio::test]
-async fn unnamed_kazoo_locks_are_no_deadlock() {
+async fn unnamed_kazoo_locks_do_not_deadlock() {
     let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
     let (first, second) = (peer.connect_client("first").await, peer.connect_client("second").await);
     let holder = create_object(&peer, "first", "Lock", "/unnamed", json!({"identifier": null})).await;
@@ -144,7 +144,7 @@ async fn unnamed_kazoo_locks_are_no_deadlock() {
 }
 
 #[tokio::test]
-async fn curator_clients_on_one_host_are_no_deadlock() {
+async fn curator_clients_on_one_host_do_not_deadlock() {
     let Some((fixture, peer)) = start_fixture(Peer::curator).await else { return };
     let (first, second) = (peer.connect_client("first").await, peer.connect_client("second").await);
     let holder = create_object(&peer, "first", "InterProcessMutex", "/host", json!({})).await;
@@ -191,9 +191,9 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
 
     let p3_lock = create_object(&peer, "p3", "Lock", "/lock", json!({})).await;
     acquire_in(&fixture, &peer, &p3_lock, "/lock", 3).await;
-    let reported = wait_for_confirmed_deadlock(&fixture).await;
-    let sessions: BTreeSet<_> = reported.members.iter().map(|member| member.session.to_string()).collect();
-    assert!(sessions.contains(&p1), "{reported:?}");
+    let deadlock = wait_for_confirmed_deadlock(&fixture).await;
+    let sessions: BTreeSet<_> = deadlock.members.iter().map(|member| member.session.to_string()).collect();
+    assert!(sessions.contains(&p1), "{deadlock:?}");
     let graph = get_waits(&fixture).await;
     let stuck = graph.sessions.iter().filter(|node| node.deadlocked).map(|node| node.session.to_string());
     let stuck: BTreeSet<_> = stuck.collect();
@@ -201,7 +201,7 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
 }
 
 #[tokio::test]
-async fn diamond_of_waiters_is_no_deadlock() {
+async fn diamond_of_waiters_is_not_a_deadlock() {
     let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
     let p1 = peer.connect_client("p1").await;
     for client in ["p2", "p3"] {
@@ -209,11 +209,11 @@ async fn diamond_of_waiters_is_no_deadlock() {
     }
     let p1_lock = create_object(&peer, "p1", "Lock", "/lock", json!({})).await;
     peer.hold(&p1_lock).await;
-    for (ahead, client) in ["p2", "p3"].into_iter().enumerate() {
+    for (index, client) in ["p2", "p3"].into_iter().enumerate() {
         let semaphore = create_object(&peer, client, "Semaphore", "/semaphore", json!({"leases": 2})).await;
         peer.hold(&semaphore).await;
         let lock = create_object(&peer, client, "Lock", "/lock", json!({})).await;
-        acquire_in(&fixture, &peer, &lock, "/lock", ahead + 2).await;
+        acquire_in(&fixture, &peer, &lock, "/lock", index + 2).await;
     }
     matching_lock(&fixture.console, &peer, "/lock").await;
     let graph = get_waits(&fixture).await;

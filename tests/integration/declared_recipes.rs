@@ -41,10 +41,10 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     for lock in ["a", "b", "c"] {
         zookeeper::put(&first, &format!("/billing/eu/locks/{lock}"), b"").await;
     }
-    let held = create_contender(&first, "/billing/eu/locks/a", "h1").await;
-    let waiting = create_contender(&second, "/billing/eu/locks/a", "h2").await;
+    let holder = create_contender(&first, "/billing/eu/locks/a", "h1").await;
+    let waiter = create_contender(&second, "/billing/eu/locks/a", "h2").await;
     console.wait_for_znode("/billing/eu/locks/c").await;
-    console.wait_for_znode(&waiting).await;
+    console.wait_for_znode(&waiter).await;
 
     let attempt = console.post("/clusters/test/recipes/try", &billing_recipe()).await;
     assert_eq!(attempt.status, 200, "{}", attempt.text);
@@ -55,7 +55,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         (found.path.as_str(), found.members, found.others, found.waiting),
         ("/billing/eu/locks/a", 2, 0, 1)
     );
-    assert_eq!(found.holders[0].path.as_str(), held);
+    assert_eq!(found.holders[0].path.as_str(), holder);
     assert_eq!(found.holders[0].identity.as_deref(), Some("h1"));
     let before: RecipesBody = console.get_json("/recipes").await;
     assert_eq!((before.declared.len(), before.kept.len()), (0, 0), "a trial saves nothing");
@@ -73,7 +73,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     );
     assert_eq!((lock.held_by, lock.blocked), (1, 1));
     assert_eq!(lock.holders[0].session.unwrap().to_string(), zookeeper::session_id(&first));
-    assert_eq!(lock.waiters[0].waits_for.as_ref().unwrap().as_str(), held);
+    assert_eq!(lock.waiters[0].waits_for.as_ref().unwrap().as_str(), holder);
     let idle = console.lock("/billing/eu/locks/b").await.expect("an empty directory is a lock too").lock;
     assert_eq!((idle.held_by, idle.blocked), (0, 0));
     let again = console.post("/recipes", &billing_recipe()).await;
@@ -81,8 +81,8 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
 
     let (plan, _) = console.execute_action(&release_action(&lock.holders[0])).await;
     assert!(matches!(plan.steps.as_slice(), [Step::Pin { .. }, Step::Delete { .. }]), "{:?}", plan.steps);
-    assert!(first.check_stat(&held).await.unwrap().is_none(), "the holder's znode is deleted");
-    console.wait_for_lock("/billing/eu/locks/a", |lock| lock.holders[0].path.as_str() == waiting).await;
+    assert!(first.check_stat(&holder).await.unwrap().is_none(), "the holder's znode is deleted");
+    console.wait_for_lock("/billing/eu/locks/a", |lock| lock.holders[0].path.as_str() == waiter).await;
 
     console.restart().await;
     console.wait_until_live(TIMEOUT).await;
@@ -100,8 +100,8 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     assert_eq!((reply.status, reply.problem().code), (404, RefusalCode::NoRecipe));
     assert_eq!(console.put("/recipes/invoices", &billing_recipe()).await.status, 200);
 
-    let gone = console.delete("/recipes/billing").await;
-    assert_eq!(gone.status, 200, "{}", gone.text);
+    let deleted = console.delete("/recipes/billing").await;
+    assert_eq!(deleted.status, 200, "{}", deleted.text);
     let lock = console.lock("/billing/eu/locks/a").await;
     assert!(lock.is_none_or(|body| body.lock.confidence != Confidence::Declared));
     assert!(console.lock("/billing/eu/locks/b").await.is_none(), "an empty directory is no lock");
@@ -112,8 +112,8 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     let entries: Vec<_> = audit
         .iter()
         .rev()
-        .filter(|line| line.cluster == "*")
-        .map(|line| (line.phase, line.outcome.as_deref(), line.detail.as_deref().unwrap_or_default()))
+        .filter(|entry| entry.cluster == "*")
+        .map(|entry| (entry.phase, entry.outcome.as_deref(), entry.detail.as_deref().unwrap_or_default()))
         .collect();
     assert_eq!(entries[0].0, AuditPhase::Intent);
     assert!(
@@ -126,7 +126,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
         entries[4].2.contains("change the recipe `billing`") && entries[4].2.contains("locks/a"),
         "{entries:?}"
     );
-    let outcomes: Vec<_> = entries.iter().filter_map(|line| line.1).collect();
+    let outcomes: Vec<_> = entries.iter().filter_map(|entry| entry.1).collect();
     assert_eq!(outcomes, ["done", "refused", "done", "done", "refused", "done", "done", "refused"]);
     assert_eq!(entries[13].2, "delete the recipe `billing`");
 }
@@ -176,24 +176,24 @@ async fn invalid_or_cross_origin_recipes_are_refused() {
         (with("kind", json!("barrier")), 400, RefusalCode::BadBody, "barrier"),
         (with("capasity", json!(2)), 400, RefusalCode::BadBody, "capasity"),
     ] {
-        for address in ["/clusters/test/recipes/try", "/recipes"] {
-            let reply = console.post(address, &declaration).await;
+        for url in ["/clusters/test/recipes/try", "/recipes"] {
+            let reply = console.post(url, &declaration).await;
             let problem = reply.problem();
             assert_eq!((reply.status, problem.code), (status, code), "{declaration}: {}", reply.text);
             assert!(problem.detail.contains(expected), "{declaration}: {}", problem.detail);
         }
     }
-    for (method, address) in [
+    for (method, url) in [
         ("POST", "/recipes"),
         ("POST", "/clusters/test/recipes/try"),
         ("PUT", "/recipes/a"),
         ("DELETE", "/recipes/a"),
     ] {
-        let reply = console.send(console.request(method, address).json(&billing_recipe())).await;
+        let reply = console.send(console.request(method, url).json(&billing_recipe())).await;
         assert_eq!(
             (reply.status, reply.problem().code),
             (403, RefusalCode::ForeignRequest),
-            "{method} {address}"
+            "{method} {url}"
         );
     }
     assert_eq!(console.get_json::<RecipesBody>("/recipes").await.declared, []);

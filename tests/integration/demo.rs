@@ -69,22 +69,22 @@ async fn demo_locks_match_client_log() {
     .await;
 
     // Compare a lock only if its log did not change during the request.
-    let mut agreed = BTreeSet::new();
+    let mut matched = BTreeSet::new();
     eventually("each lock matches the client log", Duration::from_secs(60), async || {
         let before = logged_holders(&console);
         let shown = shown_holders(&console).await;
         let after = logged_holders(&console);
         let none = BTreeSet::new();
         for lock in LOCKS {
-            let of = |holders: &Holders| holders.get(lock).unwrap_or(&none).clone();
+            let sessions = |holders: &Holders| holders.get(lock).unwrap_or(&none).clone();
             // This lock is held only from time to time.
-            let held = !of(&after).is_empty() || lock == "/app/locks/nightly";
-            if held && of(&before) == of(&after) && of(&shown) == of(&after) {
-                agreed.insert(lock);
+            let held = !sessions(&after).is_empty() || lock == "/app/locks/nightly";
+            if held && sessions(&before) == sessions(&after) && sessions(&shown) == sessions(&after) {
+                matched.insert(lock);
             }
         }
-        let left: Vec<_> = LOCKS.iter().filter(|lock| !agreed.contains(*lock)).collect();
-        if left.is_empty() { Ok(()) } else { Err((format!("{left:?}"), before, shown)) }
+        let unmatched: Vec<_> = LOCKS.iter().filter(|lock| !matched.contains(*lock)).collect();
+        if unmatched.is_empty() { Ok(()) } else { Err((format!("{unmatched:?}"), before, shown)) }
     })
     .await;
 }
@@ -92,8 +92,8 @@ async fn demo_locks_match_client_log() {
 #[tokio::test]
 async fn demo_deadlock_recurs() {
     let Some(fixture) = Fixture::start().await else { return };
-    let report = ClientLog::to_file(&fixture.console.data_dir().join("clients.jsonl")).unwrap();
-    let mut options = workload::Options::new(fixture.zookeeper.connect(), report);
+    let log = ClientLog::to_file(&fixture.console.data_dir().join("clients.jsonl")).unwrap();
+    let mut options = workload::Options::new(fixture.zookeeper.connect(), log);
     options.deadlock_period = Duration::from_secs(24);
     let workload = Workload::start(options).await;
     assert_eq!(workload.missing_kazoo(), None);

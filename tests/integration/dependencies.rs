@@ -32,7 +32,7 @@ const LICENCES: [&str; 15] = [
 #[test]
 fn dependencies_come_from_registry_with_hash() {
     let lock = read_file("Cargo.lock");
-    let mut parts = 0;
+    let mut packages = 0;
     for part in lock.split("[[package]]").skip(1) {
         let value = |key: &str| {
             let line = part.lines().find_map(|line| line.strip_prefix(&format!("{key} = ")));
@@ -44,35 +44,36 @@ fn dependencies_come_from_registry_with_hash() {
             Some(source) => {
                 assert_eq!(source, "registry+https://github.com/rust-lang/crates.io-index", "{name}");
                 assert_eq!(value("checksum").map(|sum| sum.len()), Some(64), "{name}");
-                parts += 1;
+                packages += 1;
             }
         }
     }
-    assert!(parts > 200, "the lock file was parsed: {parts}");
+    assert!(packages > 200, "the lock file was parsed: {packages}");
 }
 
 #[test]
 fn licences_allow_distribution() {
-    let reported = Command::new(env!("CARGO"))
+    let metadata = Command::new(env!("CARGO"))
         .args(["metadata", "--locked", "--offline", "--format-version", "1"])
         .args(["--filter-platform", "x86_64-unknown-linux-gnu"])
         .current_dir(package_file(".."))
         .output()
         .unwrap();
-    assert!(reported.status.success(), "{}", String::from_utf8_lossy(&reported.stderr));
-    let reported: Value = serde_json::from_slice(&reported.stdout).unwrap();
-    let packages = reported["packages"].as_array().unwrap();
+    assert!(metadata.status.success(), "{}", String::from_utf8_lossy(&metadata.stderr));
+    let metadata: Value = serde_json::from_slice(&metadata.stdout).unwrap();
+    let packages = metadata["packages"].as_array().unwrap();
     assert!(packages.len() > 200);
     for package in packages {
         let licence = package["license"].as_str().unwrap_or_default().replace('/', " OR ");
         // Of alternatives one is enough; of combinations all are needed.
-        let fits = licence
-            .split(" OR ")
-            .any(|one| one.split(" AND ").all(|part| LICENCES.contains(&part.trim_matches(['(', ')', ' ']))));
-        let each = licence
-            .split(" AND ")
-            .all(|part| part.split(" OR ").any(|one| LICENCES.contains(&one.trim_matches(['(', ')', ' ']))));
-        assert!(fits || each, "{} is under `{licence}`", package["name"]);
+        let any_allowed = licence.split(" OR ").any(|alternative| {
+            alternative.split(" AND ").all(|part| LICENCES.contains(&part.trim_matches(['(', ')', ' '])))
+        });
+        let all_allowed = licence.split(" AND ").all(|part| {
+            part.split(" OR ")
+                .any(|alternative| LICENCES.contains(&alternative.trim_matches(['(', ')', ' '])))
+        });
+        assert!(any_allowed || all_allowed, "{} is under `{licence}`", package["name"]);
     }
 }
 

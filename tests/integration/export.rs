@@ -182,22 +182,23 @@ async fn download_has_exact_data() {
     zookeeper::put(&client, path, &stored).await;
     console.wait_for_znode(path).await;
     let path = encode_query(path);
-    let address = format!("/clusters/test/node/data?path={path}");
-    let response = console.request("GET", &address).send().await.unwrap();
+    let url = format!("/clusters/test/node/data?path={path}");
+    let response = console.request("GET", &url).send().await.unwrap();
     let (headers, etag) = (response.headers().clone(), response.headers()[ETAG].clone());
     assert_eq!(headers[CONTENT_TYPE], "application/octet-stream");
     let disposition = headers[CONTENT_DISPOSITION].to_str().unwrap();
     assert!(disposition.starts_with("attachment; filename=\"a__b_.json\""), "{disposition}");
     assert!(response.bytes().await.unwrap() == stored);
-    let again = async || console.request("GET", &address).header(IF_NONE_MATCH, &etag).send().await.unwrap();
-    assert_eq!(again().await.status(), 304);
+    let conditional_get =
+        async || console.request("GET", &url).header(IF_NONE_MATCH, &etag).send().await.unwrap();
+    assert_eq!(conditional_get().await.status(), 304);
     client.set_data("/files/a \"b\".json", b"new", None).await.unwrap();
-    assert_eq!(again().await.bytes().await.unwrap(), "new");
+    assert_eq!(conditional_get().await.bytes().await.unwrap(), "new");
 
     client.set_data("/files/a \"b\".json", &stored, None).await.unwrap();
-    for (more, length) in [("", 262_144), ("&bytes=10", 10), ("&bytes=1048576", 900_000)] {
-        let node: Node = console.get_json(&format!("/clusters/test/node?path={path}{more}")).await;
-        assert!(node.data.0 == stored[..length], "{more}");
-        assert_eq!(node.truncated, length < stored.len(), "{more}");
+    for (query, length) in [("", 262_144), ("&bytes=10", 10), ("&bytes=1048576", 900_000)] {
+        let node: Node = console.get_json(&format!("/clusters/test/node?path={path}{query}")).await;
+        assert!(node.data.0 == stored[..length], "{query}");
+        assert_eq!(node.truncated, length < stored.len(), "{query}");
     }
 }

@@ -23,20 +23,24 @@ async fn lock_finding_follows_configured_threshold() {
     lenient.wait_until_live(TIMEOUT).await;
     kazoo.queue_for_lock(&fixture.client().await, "/reports/nightly", &["holder", "waiter"]).await;
 
-    let reported = async |console: &Console| -> Vec<(String, Severity)> {
+    let findings = async |console: &Console| -> Vec<(String, Severity)> {
         let list: FindingList = console.get_json("/clusters/test/findings").await;
-        let here =
+        let is_this_lock =
             |about: &FindingSubject| about.path().is_some_and(|path| path.as_str() == "/reports/nightly");
-        list.rows.into_iter().filter(|one| here(&one.about)).map(|one| (one.code, one.severity)).collect()
+        list.rows
+            .into_iter()
+            .filter(|finding| is_this_lock(&finding.about))
+            .map(|finding| (finding.code, finding.severity))
+            .collect()
     };
     eventually("both findings exist", TIMEOUT, async || {
-        let reported = reported(&fixture.console).await;
+        let findings = findings(&fixture.console).await;
         let expected = [("held_long", Severity::Warn), ("waiting_long", Severity::Info)];
-        let all = expected.iter().all(|(code, severity)| reported.contains(&((*code).to_owned(), *severity)));
-        if all { Ok(()) } else { Err(reported) }
+        let all = expected.iter().all(|(code, severity)| findings.contains(&((*code).to_owned(), *severity)));
+        if all { Ok(()) } else { Err(findings) }
     })
     .await;
-    assert_eq!(reported(&lenient).await, [], "other thresholds create no findings");
+    assert_eq!(findings(&lenient).await, [], "other thresholds create no findings");
 }
 
 #[tokio::test]
@@ -89,18 +93,18 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
     };
     let act = async {
         wait_for_finding(console, "poison_loop", "/workers/mail").await;
-        let seen = console.wait_for_items("/workers/mail", 1).await.remove(0);
-        let action = dead_letter_action(&seen);
+        let item = console.wait_for_items("/workers/mail", 1).await.remove(0);
+        let action = dead_letter_action(&item);
         // The plan stays valid when the item gets a new znode.
         let reviewed = console.plan(&action).await.unwrap();
         eventually("the plan follows the item", TIMEOUT, async || match console.plan(&action).await {
-            Ok(now) if now.identities[0].path != seen.path => Ok(now.digest),
+            Ok(current) if current.identities[0].path != item.path => Ok(current.digest),
             other => Err(other.map(|plan| plan.identities)),
         })
         .await;
-        (reviewed, seen)
+        (reviewed, item)
     };
-    let (reviewed, seen) = tokio::select! {
+    let (reviewed, item) = tokio::select! {
         reviewed = act => reviewed,
         () = fail => panic!("the consumer did not return the item"),
     };
@@ -109,7 +113,7 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
     let executed = console.execute_plan(&reviewed, "dead-letter").await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
     let log: AuditAction = console.get_json(&format!("/audit/{}", executed.audit_id)).await;
-    assert_ne!(log.lines.last().expect("an outcome").path, Some(seen.path.to_string()));
+    assert_ne!(log.lines.last().expect("an outcome").path, Some(item.path.to_string()));
     let client = fixture.client().await;
     assert_eq!(count_items(&client, &["/workers/mail"]).await.len(), 0);
     assert_eq!(count_items(&client, &["/workers/mail-dead-letter"]).await.len(), 1);
@@ -118,21 +122,22 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
 async fn wait_for_finding(console: &Console, code: &str, queue: &str) -> Finding {
     eventually(&format!("{code} at {queue}"), TIMEOUT, async || {
         let list: FindingList = console.get_json("/clusters/test/findings").await;
-        let is =
-            |one: &Finding| one.code == code && one.about.path().is_some_and(|path| path.as_str() == queue);
-        list.rows.iter().find(|one| is(one)).cloned().ok_or(list.rows)
+        let matches = |finding: &Finding| {
+            finding.code == code && finding.about.path().is_some_and(|path| path.as_str() == queue)
+        };
+        list.rows.iter().find(|finding| matches(finding)).cloned().ok_or(list.rows)
     })
     .await
 }
 
 /// The item has changed since the operator saw it.
 async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) {
-    let seen = console.wait_for_items(queue, 1).await.remove(0);
-    assert_eq!(seen.preview.0, data.as_bytes());
+    let item = console.wait_for_items(queue, 1).await.remove(0);
+    assert_eq!(item.preview.0, data.as_bytes());
     wait_for_finding(console, "poison_loop", queue).await;
-    let seen = console.wait_for_items(queue, 1).await.remove(0);
+    let item = console.wait_for_items(queue, 1).await.remove(0);
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let (_, executed) = console.execute_action(&dead_letter_action(&seen)).await;
+    let (_, executed) = console.execute_action(&dead_letter_action(&item)).await;
     let letter = executed.created.expect("the item was moved");
     assert_eq!(letter.parent(), ZnodePath::parse(&format!("{queue}-dead-letter")).ok());
     let letter = console.wait_for_items(&format!("{queue}-dead-letter"), 1).await.remove(0);

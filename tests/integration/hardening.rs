@@ -112,7 +112,7 @@ async fn every_response_has_security_headers() {
     let page = async |path: &str| console.send(client.get(console.url(path))).await;
     let long = "a".repeat(20_000);
     let foreign_host = console.request("GET", "/clusters").header("host", "evil.example");
-    let kinds = [
+    let responses = [
         ("page", page("/").await, 200),
         ("screen", page("/c/test/locks").await, 200),
         ("no page", page("/nowhere.js").await, 404),
@@ -135,7 +135,7 @@ async fn every_response_has_security_headers() {
         ("cross-origin-opener-policy", "same-origin"),
         ("cross-origin-resource-policy", "same-origin"),
     ];
-    for (kind, reply, status) in &kinds {
+    for (kind, reply, status) in &responses {
         assert_eq!(reply.status, *status, "{kind}: {}", reply.text);
         for (name, value) in common {
             assert_eq!(reply.headers[name], value, "{kind}: {name}");
@@ -210,11 +210,11 @@ async fn sign_in_flood_uses_bounded_memory() {
     let bob = console.sign_in("bob").await;
     let before = console.resident_kib();
     let flood = async {
-        let tries = (0..300).map(|index| {
+        let attempts = (0..300).map(|index| {
             let login = json!({"user": format!("nobody{index}"), "password": "wrong wrong"});
             async move { console.post("/login", &login).await.status }
         });
-        futures::future::join_all(tries).await
+        futures::future::join_all(attempts).await
     };
     let served = async {
         let mut longest = Duration::ZERO;
@@ -255,10 +255,10 @@ async fn oversized_frame_closes_stream() {
         console.address()
     );
     socket.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = vec![0; 4_096];
-    let read = socket.read(&mut answer).await.unwrap();
-    let answer = String::from_utf8_lossy(&answer[..read]).to_lowercase();
-    assert!(answer.contains(" 101 ") && !answer.contains("sec-websocket-extensions"), "{answer}");
+    let mut response = vec![0; 4_096];
+    let read = socket.read(&mut response).await.unwrap();
+    let response = String::from_utf8_lossy(&response[..read]).to_lowercase();
+    assert!(response.contains(" 101 ") && !response.contains("sec-websocket-extensions"), "{response}");
 }
 
 #[tokio::test]
@@ -277,15 +277,15 @@ async fn streams_per_user_are_limited() {
     let bob = console.sign_in("bob").await;
     let mut other = bob.stream(Codec::Json).await;
     other.load(View::Overview).await;
-    let mut again = eventually("a closed stream makes room", TIMEOUT, async || {
-        let mut again = ann.stream(Codec::Json).await;
+    let mut reopened = eventually("a closed stream makes room", TIMEOUT, async || {
+        let mut reopened = ann.stream(Codec::Json).await;
         // If the limit is still reached, the console closes the stream.
-        let closed = tokio::time::timeout(Duration::from_secs(2), again.wait_until_closed(TIMEOUT));
+        let closed = tokio::time::timeout(Duration::from_secs(2), reopened.wait_until_closed(TIMEOUT));
         match closed.await {
-            Err(_) => Ok(again),
+            Err(_) => Ok(reopened),
             Ok(reported) => Err(reported),
         }
     })
     .await;
-    again.load(View::Overview).await;
+    reopened.load(View::Overview).await;
 }

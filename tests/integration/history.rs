@@ -36,8 +36,8 @@ pub(crate) async fn wait_for_recording(console: &Console) -> RecordedPeriod {
 }
 
 async fn lock_at(console: &Console, at: Timestamp) -> Lock {
-    let address = format!("/clusters/test/locks/at?path={LOCK}&at={at}");
-    console.get_json::<LockBody>(&address).await.lock
+    let url = format!("/clusters/test/locks/at?path={LOCK}&at={at}");
+    console.get_json::<LockBody>(&url).await.lock
 }
 
 fn sessions(lock: &Lock) -> Vec<String> {
@@ -50,7 +50,7 @@ async fn sessions_at(console: &Console, at: Timestamp) -> Vec<String> {
 }
 
 /// The first client releases the lock and queues again. Notes a random moment after that, when a running console has seen it.
-async fn pass_on(
+async fn hand_over(
     console: Option<&Console>,
     kazoo: &Peer,
     observer: &Client,
@@ -95,7 +95,7 @@ async fn past_matches_clients_even_after_crash() {
     let mut expected_holders = vec![clients[0].1.clone()];
     let mut moments = Vec::new();
     for _ in 0..10 {
-        moments.push(pass_on(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
+        moments.push(hand_over(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
     }
     for Moment { at, sessions } in &moments {
         assert_eq!(sessions_at(&fixture.console, *at).await, *sessions, "at {at}");
@@ -127,7 +127,7 @@ async fn past_matches_clients_even_after_crash() {
     // Changes of the last second are lost.
     tokio::time::sleep(Duration::from_millis(2_500)).await;
     fixture.console.kill();
-    let missed = pass_on(None, &kazoo, &observer, &mut clients).await;
+    let missed = hand_over(None, &kazoo, &observer, &mut clients).await;
     fixture.console.restart().await;
     fixture.console.wait_until_live(TIMEOUT).await;
     let period = wait_for_recording(&fixture.console).await;
@@ -135,7 +135,7 @@ async fn past_matches_clients_even_after_crash() {
     assert!(period.gaps.iter().any(covers), "{period:?}");
     let last_known = &moments[9].sessions;
     assert_eq!(sessions_at(&fixture.console, missed.at).await, *last_known, "the last known state");
-    moments.push(pass_on(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
+    moments.push(hand_over(Some(&fixture.console), &kazoo, &observer, &mut clients).await);
     for Moment { at, sessions } in &moments {
         assert_eq!(sessions_at(&fixture.console, *at).await, *sessions, "at {at}, after the crash");
     }
@@ -151,8 +151,8 @@ async fn hidden_lock_has_no_past() {
         kazoo.hold_lock(name, path).await;
     }
     let timeline = "/clusters/test/history/lock?path=/hidden/lock";
-    for address in [timeline, "/clusters/test/history/lock?path=/open/lock"] {
-        bob.wait_for_json::<LockTimeline>(address, |_| true).await;
+    for url in [timeline, "/clusters/test/history/lock?path=/open/lock"] {
+        bob.wait_for_json::<LockTimeline>(url, |_| true).await;
     }
     tokio::time::sleep(Duration::from_millis(300)).await;
     let at = clock::now();
@@ -161,10 +161,10 @@ async fn hidden_lock_has_no_past() {
     bob.wait_for_json(&step, |next: &HistoryStep| next.at.is_some()).await;
     assert_eq!(vic.get_json::<HistoryStep>(&step).await.at, None, "nothing else has changed");
     for view in ["locks", "queues", "sessions", "waits", "findings", "deadlocks"] {
-        let address = format!("/clusters/test/{view}?at={at}");
-        let (seen, all) = (vic.get(&address).await, bob.get(&address).await);
-        assert_eq!((seen.status, all.status), (200, 200), "{view}: {}", seen.text);
-        assert!(!seen.text.contains("hidden"), "{view}: {}", seen.text);
+        let url = format!("/clusters/test/{view}?at={at}");
+        let (restricted, all) = (vic.get(&url).await, bob.get(&url).await);
+        assert_eq!((restricted.status, all.status), (200, 200), "{view}: {}", restricted.text);
+        assert!(!restricted.text.contains("hidden"), "{view}: {}", restricted.text);
         assert_eq!(
             all.text.contains("hidden"),
             ["locks", "sessions"].contains(&view),
@@ -173,8 +173,8 @@ async fn hidden_lock_has_no_past() {
         );
     }
     let lock = format!("/clusters/test/locks/at?path=/hidden/lock&at={at}");
-    for address in [timeline, lock.as_str()] {
-        assert_eq!(vic.get(address).await.problem().code, RefusalCode::NoLock, "{address}");
+    for url in [timeline, lock.as_str()] {
+        assert_eq!(vic.get(url).await.problem().code, RefusalCode::NoLock, "{url}");
     }
     assert_eq!(bob.get(&lock).await.status, 200);
 }

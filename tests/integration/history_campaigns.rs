@@ -105,8 +105,8 @@ async fn every_contender_is_recorded_under_load() {
     let recorded = harness::eventually("each contender is recorded", harness::TIMEOUT, async || {
         let (mut recorded, mut created) = (0, changes / 2);
         for LockBody { lock, .. } in console.locks().await {
-            let address = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);
-            let timeline: LockTimeline = console.get_json(&address).await;
+            let url = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);
+            let timeline: LockTimeline = console.get_json(&url).await;
             recorded += timeline.contenders.len() + timeline.left_out as usize;
             created += lock.holders.len() + lock.waiters.len();
         }

@@ -58,11 +58,11 @@ async fn true_holder_is_never_refused() {
     let Some(other) = fixture.base.kazoo().await else { return };
     let (path, peer) = ("/true-holder/lock", &fixture.peer);
     let observer = fixture.base.client().await;
-    let line = [(peer, "first"), (&other, "second"), (peer, "third"), (peer, "fourth")];
-    for (ahead, (peer, client)) in line.into_iter().enumerate() {
+    let contenders = [(peer, "first"), (&other, "second"), (peer, "third"), (peer, "fourth")];
+    for (index, (peer, client)) in contenders.into_iter().enumerate() {
         peer.create_client(client, "Lock", path, json!({})).await;
         peer.start_acquiring(client).await;
-        zookeeper::wait_for_children(&observer, path, ahead + 1).await;
+        zookeeper::wait_for_children(&observer, path, index + 1).await;
     }
     peer.wait_for_state("first", ObjectState::Holding).await;
     // kazoo leaves the watch of a thread that has given up.
@@ -70,10 +70,10 @@ async fn true_holder_is_never_refused() {
     peer.start_acquiring("impatient").await;
     peer.wait_for_state("impatient", ObjectState::Idle).await;
     let (session, watches) = (fixture.session_of("first").await, fixture.watches().await);
-    let left = |(watched, sessions): (&String, &BTreeSet<String>)| {
+    let is_leftover = |(watched, sessions): (&String, &BTreeSet<String>)| {
         watched.starts_with(path) && sessions.contains(&session)
     };
-    assert!(watches.iter().any(left), "{watches:?}");
+    assert!(watches.iter().any(is_leftover), "{watches:?}");
     assert_eq!(plan_release(fixture, path, "first").await.as_ref().map(holder_warnings), Ok(vec![]));
 
     peer.release("first").await.unwrap();

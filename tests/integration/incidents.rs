@@ -54,8 +54,8 @@ async fn long_wait_is_alerted_once_and_resolved() {
     assert!(incident.sessions.iter().any(|session| session.to_string() == waiter), "{incident:?}");
     eventually("the wait is in the contention map", TIMEOUT, async || {
         let map: ContentionMap = console.get_json("/clusters/test/history/contention?by=session").await;
-        let is_there = map.rows.iter().any(|row| row.name == waiter && row.blocked_ms >= 5_000);
-        if is_there { Ok(()) } else { Err(map.rows) }
+        let has_wait = map.rows.iter().any(|row| row.name == waiter && row.blocked_ms >= 5_000);
+        if has_wait { Ok(()) } else { Err(map.rows) }
     })
     .await;
 
@@ -81,12 +81,12 @@ async fn long_wait_is_alerted_once_and_resolved() {
     assert_eq!(resolved.len(), 2, "the restart causes no alert: {resolved:?}");
     assert_eq!((&resolved[1]["event"], &resolved[1]["incident"]), (&json!("resolved"), &opened["incident"]));
 
-    let address = format!("/clusters/test/incidents/{}", incident.id);
-    let ended: Incident = console.get_json(&address).await;
+    let url = format!("/clusters/test/incidents/{}", incident.id);
+    let ended: Incident = console.get_json(&url).await;
     assert!(ended.until > Some(ended.since) && ended.since == incident.since, "{ended:?}");
     let notes: Vec<&str> = ended.actions.iter().filter_map(|action| action.note.as_deref()).collect();
     assert_eq!(notes, ["release by loopback: done; requested by a test"]);
-    let report = console.send(console.request("GET", &address).header(ACCEPT, "text/markdown")).await;
+    let report = console.send(console.request("GET", &url).header(ACCEPT, "text/markdown")).await;
     assert_eq!(report.media_type, "text/markdown");
     assert!(
         report.text.contains("waiting long, /locks/pay") && report.text.contains(notes[0]),
@@ -139,10 +139,10 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
     }
 
     receiver.wait_for_messages(1, ALERT_TIMEOUT).await;
-    let address = format!("/clusters/test/incidents/{}/mute", visible.items[0].id);
-    assert_eq!(vic.post(&address, &json!({"minutes": 5})).await.problem().code, RefusalCode::Forbidden);
-    assert_eq!(ann.post(&address, &json!({"minutes": 10_081})).await.problem().code, RefusalCode::BadRequest);
-    let muted: Incident = ann.post(&address, &json!({"minutes": 5})).await.json();
+    let url = format!("/clusters/test/incidents/{}/mute", visible.items[0].id);
+    assert_eq!(vic.post(&url, &json!({"minutes": 5})).await.problem().code, RefusalCode::Forbidden);
+    assert_eq!(ann.post(&url, &json!({"minutes": 10_081})).await.problem().code, RefusalCode::BadRequest);
+    let muted: Incident = ann.post(&url, &json!({"minutes": 5})).await.json();
     assert!(muted.muted_until.is_some() && muted.actions.len() == 1, "{muted:?}");
     let audit: Value = bob.get_json("/audit?kind=mute&path=/open/lock&outcome=done").await;
     assert_eq!(audit["items"][0]["who"], "ann", "{audit}");

@@ -22,24 +22,24 @@ async fn item_moved_to_head_is_taken_next() {
         for data in ["one", "two", "three", "four"] {
             kazoo.put(object, data).await;
         }
-        let all = console.wait_for_items(&path, 4).await;
+        let items = console.wait_for_items(&path, 4).await;
         // 0 is the lowest sequence number, so the first move needs a lower priority.
         let head = |index: usize| {
-            Action::Requeue(Requeue { to: QueueEnd::Head, ..Target::from(&all[index]).into() })
+            Action::Requeue(Requeue { to: QueueEnd::Head, ..Target::from(&items[index]).into() })
         };
         let (_, executed) = console.execute_action(&head(3)).await;
         assert!(executed.created.unwrap().name().starts_with("entry-099-"), "{path}");
         // Wait, because the next plan depends on the position.
-        let is_first = async |data: &[u8]| {
+        let wait_until_first = async |data: &[u8]| {
             eventually("the mirror shows it first", TIMEOUT, async || {
                 let first = console.wait_for_items(&path, 4).await.remove(0).preview.0;
                 if first == data { Ok(()) } else { Err(first) }
             })
             .await;
         };
-        is_first(b"four").await;
+        wait_until_first(b"four").await;
         console.execute_action(&head(2)).await;
-        is_first(b"three").await;
+        wait_until_first(b"three").await;
         for expected in ["three", "four", "one", "two"] {
             assert_eq!(kazoo.take(object).await, expected, "{path}");
             if kind == "LockingQueue" {
@@ -112,11 +112,11 @@ async fn taken_item_is_returned_by_force() {
     kazoo.put("old", "first").await;
     kazoo.put("old", "second").await;
     let free = console.wait_for_items("/back/queue", 2).await;
-    let give = |item: &zooscope_protocol::Item, to, force| {
+    let give_back = |item: &zooscope_protocol::Item, to, force| {
         Action::GiveBack(GiveBack { target: Target::from(item), to, force })
     };
     assert_eq!(
-        refusal_code(console, &give(&free[0], ReturnPosition::Same, true)).await,
+        refusal_code(console, &give_back(&free[0], ReturnPosition::Same, true)).await,
         RefusalCode::NotTaken
     );
     assert_eq!(kazoo.take("old").await, "first");
@@ -126,10 +126,10 @@ async fn taken_item_is_returned_by_force() {
     })
     .await;
     assert_eq!(
-        refusal_code(console, &give(&taken, ReturnPosition::Same, false)).await,
+        refusal_code(console, &give_back(&taken, ReturnPosition::Same, false)).await,
         RefusalCode::OwnerAlive
     );
-    let (plan, executed) = console.execute_action(&give(&taken, ReturnPosition::Same, true)).await;
+    let (plan, executed) = console.execute_action(&give_back(&taken, ReturnPosition::Same, true)).await;
     assert_eq!(executed.created, None);
     assert!(plan.warnings.iter().any(|clause| clause.code == "worked_on_twice"));
     assert_eq!(kazoo.take("new").await, "first", "another consumer takes the same znode");
@@ -141,9 +141,9 @@ async fn taken_item_is_returned_by_force() {
         if item.taken_by.is_some() && item.taken_by != taken.taken_by { Ok(item) } else { Err(item) }
     })
     .await;
-    let (_, executed) = console.execute_action(&give(&taken, ReturnPosition::Tail, true)).await;
-    let now = console.wait_for_items("/back/queue", 2).await;
-    assert_eq!(executed.created.as_ref(), Some(&now[1].path), "it is the last item");
+    let (_, executed) = console.execute_action(&give_back(&taken, ReturnPosition::Tail, true)).await;
+    let items = console.wait_for_items("/back/queue", 2).await;
+    assert_eq!(executed.created.as_ref(), Some(&items[1].path), "it is the last item");
     let error = kazoo.try_command(json!({"do": "finish", "object": "new"})).await.unwrap_err();
     assert!(error.contains("NoNode"), "kazoo reports a missing znode: {error}");
 }
@@ -169,20 +169,20 @@ async fn item_of_disconnected_consumer_is_returned() {
         .connect(&connect)
         .await
         .unwrap();
-    let mark = format!("/gone/queue/taken/{}", item.name);
-    owner.create(&mark, b"a consumer", &EPHEMERAL).await.unwrap();
+    let claim = format!("/gone/queue/taken/{}", item.name);
+    owner.create(&claim, b"a consumer", &EPHEMERAL).await.unwrap();
     // The timeout is only known while the client is connected.
     let id = zooscope_protocol::SessionId(owner.session_id().0);
     eventually("the session timeout is known", TIMEOUT, async || {
-        let reported: Value = console.get_json(&format!("/clusters/test/sessions/at?session={id}")).await;
-        if reported["session"]["timeout_ms"].is_u64() { Ok(()) } else { Err(reported) }
+        let detail: Value = console.get_json(&format!("/clusters/test/sessions/at?session={id}")).await;
+        if detail["session"]["timeout_ms"].is_u64() { Ok(()) } else { Err(detail) }
     })
     .await;
     drop(owner);
-    let give =
+    let give_back =
         Action::GiveBack(GiveBack { target: Target::from(&item), to: ReturnPosition::Same, force: false });
     let plan = eventually("the consumer has no connection", Duration::from_secs(29), async || {
-        console.plan(&give).await.map_err(|problem| problem.code)
+        console.plan(&give_back).await.map_err(|problem| problem.code)
     })
     .await;
     assert!(plan.guards.iter().any(|clause| clause.code == "owner_gone"));
@@ -224,8 +224,8 @@ async fn dead_letter_keeps_item_and_is_replayed() {
     kazoo.finish("lq").await;
 
     let (_, executed) = console.execute_action(&Action::Replay(Target::from(&letter))).await;
-    let back = executed.created.unwrap();
-    assert_eq!(client.get_acl(back.as_str()).await.unwrap().0, acl);
+    let replayed = executed.created.unwrap();
+    assert_eq!(client.get_acl(replayed.as_str()).await.unwrap().0, acl);
     assert_eq!(client.list_children("/app/queue-dead-letter").await.unwrap(), Vec::<String>::new());
     assert_eq!(kazoo.take("lq").await, "poison");
     assert!(kazoo.finish("lq").await);

@@ -46,22 +46,22 @@ async fn lock_passes_to_next_waiter() {
 async fn persistent_lock_outlives_session() {
     let Some(fixture) = fixture().await else { return };
     let (path, peer) = ("/kazoo/persistent", &fixture.peer);
-    for (name, ephemeral) in [("persistent", false), ("heir", true)] {
+    for (name, ephemeral) in [("persistent", false), ("waiter", true)] {
         peer.create_client(name, "Lock", path, json!({"ephemeral": ephemeral})).await;
     }
     peer.hold("persistent").await;
-    peer.start_acquiring("heir").await;
-    let lock = fixture.wait_for_order(path, &["persistent"], &["heir"]).await;
+    peer.start_acquiring("waiter").await;
+    let lock = fixture.wait_for_order(path, &["persistent"], &["waiter"]).await;
     assert_eq!(lock.holders[0].session, None, "a persistent znode has no owner");
     assert_eq!(lock.waiters[0].waits_for.as_ref(), Some(&lock.holders[0].path));
     peer.command(json!({"do": "end", "client": "persistent"})).await;
     let observer = fixture.base.client().await;
     observer.sync(path).await.unwrap();
-    let lock = fixture.wait_for_order(path, &["persistent"], &["heir"]).await;
-    assert_eq!(peer.report().await.get("heir").unwrap().state, ObjectState::Waiting);
+    let lock = fixture.wait_for_order(path, &["persistent"], &["waiter"]).await;
+    assert_eq!(peer.report().await.get("waiter").unwrap().state, ObjectState::Waiting);
     observer.delete(lock.holders[0].path.as_str(), None).await.unwrap();
-    peer.wait_for_state("heir", ObjectState::Holding).await;
-    fixture.wait_for_order(path, &["heir"], &[]).await;
+    peer.wait_for_state("waiter", ObjectState::Holding).await;
+    fixture.wait_for_order(path, &["waiter"], &[]).await;
 }
 
 #[tokio::test]
@@ -75,7 +75,7 @@ async fn read_write_lock_orders_readers_and_writers() {
     assert_eq!(contender_names(&lock), strings(&fixture.library_state(&names[2]).await["contenders"]));
     let modes: Vec<_> = lock.lock.waiters.iter().map(|member| member.mode).collect();
     assert_eq!(modes, [LockMode::Write, LockMode::Read, LockMode::Write]);
-    let [writer, reader, last] = [0, 1, 2].map(|at| &lock.lock.waiters[at]);
+    let [writer, reader, last] = [0, 1, 2].map(|index| &lock.lock.waiters[index]);
     let before = &lock.lock.holders[1].path;
     assert_eq!(writer.waits_for.as_ref(), Some(before), "the contender before it");
     assert_eq!(reader.waits_for.as_ref(), Some(&writer.path), "a reader waits for the writer");
@@ -118,7 +118,7 @@ async fn semaphore_includes_its_inner_lock() {
         .map(|text| text.trim_start_matches("b'").trim_end_matches('\''));
     assert_eq!(identities(&lock.lock.waiters), waiters.collect::<Vec<_>>());
     assert_eq!((lock.lock.held_by, lock.lock.blocked), (2, 3));
-    let [first, second] = [0, 1].map(|at| &lock.lock.waiters[at]);
+    let [first, second] = [0, 1].map(|index| &lock.lock.waiters[index]);
     assert_eq!(first.waits_for.as_ref().unwrap().as_str(), path, "the first waits for a lease");
     assert_eq!(second.waits_for.as_ref(), Some(&first.path));
     let inner = fixture.console().lock("/kazoo/semaphore-__lock__").await;
@@ -158,8 +158,8 @@ async fn queue_items_are_shown_in_consumption_order() {
     let queue = fixture.wait_for_depth(path, 5, None).await.queue;
     assert_eq!((queue.kind, queue.consumers), (QueueKind::Priority, None));
     assert_eq!(fixture.library_state("queue").await["length"], 5);
-    let reported = fixture.item_texts(path).await;
-    assert_eq!(fixture.take_items("queue", 5).await, reported);
+    let shown = fixture.item_texts(path).await;
+    assert_eq!(fixture.take_items("queue", 5).await, shown);
     fixture.wait_for_depth(path, 0, None).await;
 }
 
@@ -175,32 +175,33 @@ async fn taken_item_stays_until_consumed() {
         peer.put_with("worker a", data, json!({"priority": priority})).await;
     }
     fixture.wait_for_depth(path, 3, Some(0)).await;
-    let reported = fixture.item_texts(path).await;
-    assert_eq!(fixture.take_items("worker a", 1).await, reported[..1]);
-    assert_eq!(fixture.take_items("worker b", 1).await, reported[1..2]);
+    let shown = fixture.item_texts(path).await;
+    assert_eq!(fixture.take_items("worker a", 1).await, shown[..1]);
+    assert_eq!(fixture.take_items("worker b", 1).await, shown[1..2]);
     let queue = fixture.wait_for_depth(path, 3, Some(2)).await.queue;
     assert_eq!((queue.kind, queue.consumers), (QueueKind::Locking, Some(2)));
     let state = fixture.library_state("worker a").await;
     assert_eq!((&state["length"], &state["holds"]), (&json!(3), &json!(true)));
     let items = fixture.console().items(path).await;
-    let by: Vec<_> = items.iter().map(|item| item.taken_by.map(|session| session.to_string())).collect();
-    assert_eq!(by, [Some(sessions[0].clone()), Some(sessions[1].clone()), None]);
+    let consumers: Vec<_> =
+        items.iter().map(|item| item.taken_by.map(|session| session.to_string())).collect();
+    assert_eq!(consumers, [Some(sessions[0].clone()), Some(sessions[1].clone()), None]);
 
     // A returned item is the first again, also after its consumer's session has ended.
     assert_eq!(peer.command(json!({"do": "give_back", "object": "worker a"})).await["given_back"], true);
     fixture.wait_for_depth(path, 3, Some(1)).await;
-    assert_eq!(fixture.item_texts(path).await, reported);
-    assert_eq!(fixture.take_items("worker a", 1).await, reported[..1]);
+    assert_eq!(fixture.item_texts(path).await, shown);
+    assert_eq!(fixture.take_items("worker a", 1).await, shown[..1]);
     assert!(peer.finish("worker a").await);
     fixture.wait_for_depth(path, 2, Some(1)).await;
     peer.command(json!({"do": "end", "client": "worker b"})).await;
     fixture.wait_for_depth(path, 2, Some(0)).await;
-    assert_eq!(fixture.item_texts(path).await, reported[1..]);
-    assert_eq!(fixture.take_items("worker a", 1).await, reported[1..2]);
+    assert_eq!(fixture.item_texts(path).await, shown[1..]);
+    assert_eq!(fixture.take_items("worker a", 1).await, shown[1..2]);
 }
 
 #[tokio::test]
-async fn barrier_is_no_lock() {
+async fn barrier_is_not_a_lock() {
     let Some(fixture) = fixture().await else { return };
     fixture.verify_barrier("/kazoo/barrier", "Barrier").await;
 }
@@ -295,16 +296,16 @@ async fn multi_lease_is_shown_as_separate_leases() {
 async fn partitioner_members_hold_their_partitions() {
     let Some(fixture) = fixture().await else { return };
     let (path, peer) = ("/kazoo/set", &fixture.peer);
-    let parts = ["east", "north", "south", "west"];
+    let partitions = ["east", "north", "south", "west"];
     // The identity is part of the znode's name.
     let names = ["partner-a", "partner-b"].map(str::to_owned);
     for name in &names {
-        peer.create_client(name, "SetPartitioner", path, json!({"set": parts})).await;
+        peer.create_client(name, "SetPartitioner", path, json!({"set": partitions})).await;
     }
     for name in &names {
         peer.start_acquiring(name).await;
     }
-    wait_for_partitions(fixture, path, &names, &parts).await;
+    wait_for_partitions(fixture, path, &names, &partitions).await;
     let group = fixture.console().lock("/kazoo/set/party").await.expect("the members are a group").lock;
     assert_eq!((group.kind, group.held_by), (LockKind::Group, 2));
     // The order of the members is not defined.
@@ -313,7 +314,7 @@ async fn partitioner_members_hold_their_partitions() {
     assert_eq!(present, names);
 
     peer.release(&names[1]).await.unwrap();
-    wait_for_partitions(fixture, path, &names[..1], &parts).await;
+    wait_for_partitions(fixture, path, &names[..1], &partitions).await;
 }
 
 #[tokio::test]
@@ -326,18 +327,18 @@ async fn client_names_are_shown_unescaped() {
         peer.create_client(name, "Semaphore", path, json!({"leases": 1})).await;
     }
     peer.hold(names[0]).await;
-    for (ahead, name) in names[1..].iter().enumerate() {
+    for (index, name) in names[1..].iter().enumerate() {
         peer.start_acquiring(name).await;
         let observer = fixture.base.client().await;
-        zookeeper::wait_for_children(&observer, "/kazoo/named-__lock__", ahead + 1).await;
+        zookeeper::wait_for_children(&observer, "/kazoo/named-__lock__", index + 1).await;
     }
     fixture.wait_for_order(path, &names[..1], &names[1..]).await;
 }
 
 /// Waits until the members hold all partitions, and the console shows the same.
-async fn wait_for_partitions(fixture: &LockFixture, path: &str, names: &[String], parts: &[&str]) {
+async fn wait_for_partitions(fixture: &LockFixture, path: &str, names: &[String], partitions: &[&str]) {
     eventually("all partitions have the reported holders", Duration::from_secs(15), async || {
-        let mut wrong = Vec::new();
+        let mut mismatches = Vec::new();
         let mut count = 0;
         for name in names {
             let reported =
@@ -345,25 +346,25 @@ async fn wait_for_partitions(fixture: &LockFixture, path: &str, names: &[String]
             let session = fixture.session_of(name).await;
             // The first member may hold everything until the second one joins.
             if reported["partition"].as_array().is_none_or(Vec::is_empty) {
-                wrong.push(format!("{name} has no partition"));
+                mismatches.push(format!("{name} has no partition"));
             }
-            for part in reported["partition"].as_array().into_iter().flatten() {
+            for partition in reported["partition"].as_array().into_iter().flatten() {
                 count += 1;
-                let part = part.as_str().unwrap();
-                let lock = fixture.console().lock(&format!("{path}/locks/{part}")).await;
+                let partition = partition.as_str().unwrap();
+                let lock = fixture.console().lock(&format!("{path}/locks/{partition}")).await;
                 let holder = lock.and_then(|body| body.lock.holders.first()?.session);
                 if holder.map(|session| session.to_string()).as_ref() != Some(&session) {
-                    wrong.push(format!("{name} has {part}, but the console shows {holder:?}"));
+                    mismatches.push(format!("{name} has {partition}, but the console shows {holder:?}"));
                 }
             }
         }
-        if count == parts.len() && wrong.is_empty() { Ok(()) } else { Err((count, wrong)) }
+        if count == partitions.len() && mismatches.is_empty() { Ok(()) } else { Err((count, mismatches)) }
     })
     .await;
 }
 
 #[tokio::test]
-async fn counter_is_no_lock_or_queue() {
+async fn counter_is_not_a_lock_or_queue() {
     let Some(fixture) = fixture().await else { return };
     let peer = &fixture.peer;
     peer.connect_client("counter").await;

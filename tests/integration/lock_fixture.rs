@@ -39,19 +39,19 @@ impl LockFixture {
     }
 
     /// Creates one object and session for each kind, named `PATH#0`, `PATH#1`, …
-    pub(crate) async fn create_contenders(&self, path: &str, kinds: &[&str], more: Value) -> Vec<String> {
+    pub(crate) async fn create_contenders(&self, path: &str, kinds: &[&str], options: Value) -> Vec<String> {
         let mut names = Vec::new();
         for (number, kind) in kinds.iter().enumerate() {
             let name = format!("{path}#{number}");
-            self.peer.create_client(&name, kind, path, more.clone()).await;
+            self.peer.create_client(&name, kind, path, options.clone()).await;
             names.push(name);
         }
         names
     }
 
     /// Acquires in this order. The first contender holds.
-    pub(crate) async fn queue_contenders(&self, path: &str, kinds: &[&str], more: Value) -> Vec<String> {
-        let names = self.create_contenders(path, kinds, more).await;
+    pub(crate) async fn queue_contenders(&self, path: &str, kinds: &[&str], options: Value) -> Vec<String> {
+        let names = self.create_contenders(path, kinds, options).await;
         let objects: Vec<&str> = names.iter().map(String::as_str).collect();
         self.peer.queue_up(&self.base.client().await, path, &objects).await;
         names
@@ -121,7 +121,7 @@ impl LockFixture {
         let waiting = self.session_of(&names[1]).await;
         eventually("the library watches the barrier", TIMEOUT, async || {
             let watches = self.watches().await;
-            watches.get(path).is_some_and(|by| by.contains(&waiting)).then_some(()).ok_or(watches)
+            watches.get(path).is_some_and(|sessions| sessions.contains(&waiting)).then_some(()).ok_or(watches)
         })
         .await;
         self.assert_not_recognised(path).await;
@@ -133,9 +133,9 @@ impl LockFixture {
     pub(crate) async fn verify_double_barrier(&self, path: &str, library: &str, kind: &str) {
         let peer = &self.peer;
         let names = self.create_contenders(path, &[kind; 3], json!({"members": 3})).await;
-        for (ahead, name) in names[..2].iter().enumerate() {
+        for (index, name) in names[..2].iter().enumerate() {
             peer.start_acquiring(name).await;
-            zookeeper::wait_for_children(&self.base.client().await, path, ahead + 1).await;
+            zookeeper::wait_for_children(&self.base.client().await, path, index + 1).await;
         }
         let lock = self.verified_lock(path).await.lock;
         assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Barrier, 0, 2));
@@ -176,13 +176,13 @@ impl LockFixture {
     /// The sessions that watch each path, according to the server. It does not report watches on children.
     pub(crate) async fn watches(&self) -> BTreeMap<String, BTreeSet<String>> {
         #[derive(Deserialize)]
-        struct Answer {
+        struct WatchesReply {
             path_to_session_ids: BTreeMap<String, Vec<i64>>,
         }
         let port = self.base.zookeeper.admin_port().expect("an AdminServer");
         let answer = HTTP.get(format!("http://127.0.0.1:{port}/commands/watches_by_path")).send().await;
         let text = answer.expect("the AdminServer answers").text().await.expect("a body");
-        let answer: Answer = serde_json::from_str(&text).expect("the watches by path");
+        let answer: WatchesReply = serde_json::from_str(&text).expect("the watches by path");
         let session = |id: &i64| format!("0x{:016x}", id.cast_unsigned());
         answer
             .path_to_session_ids
@@ -202,8 +202,8 @@ impl LockFixture {
     /// `holder` is the position of the holder to release.
     pub(crate) async fn force_release(&self, path: &str, holder: usize) -> Plan {
         let lock = matching_lock(self.console(), &self.peer, path).await;
-        let seen = lock.lock.holders[holder].clone();
-        self.assert_planned_effects(&[path], &release_action(&seen), &[seen.session.unwrap()]).await
+        let member = lock.lock.holders[holder].clone();
+        self.assert_planned_effects(&[path], &release_action(&member), &[member.session.unwrap()]).await
     }
 
     /// Evicts the session of an object.
@@ -215,37 +215,42 @@ impl LockFixture {
         self.assert_planned_effects(paths, &Action::Evict(SessionTarget { session }), &[session]).await
     }
 
-    async fn assert_planned_effects(&self, paths: &[&str], action: &Action, freed: &[SessionId]) -> Plan {
+    async fn assert_planned_effects(
+        &self,
+        paths: &[&str],
+        action: &Action,
+        old_holders: &[SessionId],
+    ) -> Plan {
         let before = self.object_states(paths).await;
         let (plan, _) = self.console().execute_action(action).await;
         // The reply waits until the mirror shows the outcome.
         for path in paths {
             let reported = self.console().lock(path).await;
-            let gone = |body: &LockBody| {
+            let is_released = |body: &LockBody| {
                 body.lock
                     .holders
                     .iter()
                     .all(|holder| plan.deleted_znodes().all(|znode| znode.czxid != holder.czxid))
             };
-            assert!(reported.as_ref().is_none_or(gone), "{path}");
+            assert!(reported.as_ref().is_none_or(is_released), "{path}");
         }
-        let named = plan.effects.iter().filter(|clause| clause.code == "next_holder");
-        let named: BTreeSet<String> = named.map(|clause| session_in(&clause.sentence)).collect();
-        let acquired = eventually(&format!("{named:?} acquire at {paths:?}"), TIMEOUT, async || {
-            let now = self.object_states(paths).await;
-            let fresh = |(object, (session, state)): (&String, &(String, ObjectState))| {
+        let predicted = plan.effects.iter().filter(|clause| clause.code == "next_holder");
+        let predicted: BTreeSet<String> = predicted.map(|clause| session_in(&clause.sentence)).collect();
+        let acquired = eventually(&format!("{predicted:?} acquire at {paths:?}"), TIMEOUT, async || {
+            let states = self.object_states(paths).await;
+            let new_holder = |(object, (session, state)): (&String, &(String, ObjectState))| {
                 let held = before.get(object).is_some_and(|(_, state)| *state == ObjectState::Holding);
                 (*state == ObjectState::Holding && !held).then(|| session.clone())
             };
-            let acquired: BTreeSet<String> = now.iter().filter_map(fresh).collect();
-            if named.is_subset(&acquired) { Ok(acquired) } else { Err(now) }
+            let acquired: BTreeSet<String> = states.iter().filter_map(new_holder).collect();
+            if predicted.is_subset(&acquired) { Ok(acquired) } else { Err(states) }
         })
         .await;
-        assert_eq!(acquired, named, "{paths:?}: exactly the predicted clients acquire");
+        assert_eq!(acquired, predicted, "{paths:?}: exactly the predicted clients acquire");
         // The old holder is not notified.
         assert!(clause_codes(&plan).contains(&"old_holder_not_told"), "{:?}", plan.warnings);
         let report = self.peer.report().await;
-        let old = freed.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let old = old_holders.iter().map(ToString::to_string).collect::<Vec<_>>();
         for object in report.0.values().filter(|object| paths.contains(&object.path.as_str())) {
             if old.contains(&object.session) {
                 assert_eq!((object.state, object.holds), (ObjectState::Holding, Some(true)), "{object:?}");
@@ -255,7 +260,7 @@ impl LockFixture {
     }
 
     /// The old holder releases a lock that it has lost. This succeeds, and the new holder keeps the lock.
-    pub(crate) async fn release_late(&self, path: &str, object: &str) {
+    pub(crate) async fn release_lost_lock(&self, path: &str, object: &str) {
         let before = holder_paths(self, path).await;
         self.peer.release(object).await.unwrap_or_else(|error| panic!("{object} cannot release: {error}"));
         let lock = matching_lock(self.console(), &self.peer, path).await;
@@ -265,8 +270,8 @@ impl LockFixture {
 
     async fn object_states(&self, paths: &[&str]) -> BTreeMap<String, (String, ObjectState)> {
         let report = self.peer.report().await;
-        let here = report.0.into_iter().filter(|(_, object)| paths.contains(&object.path.as_str()));
-        here.map(|(name, object)| (name, (object.session, object.state))).collect()
+        let objects = report.0.into_iter().filter(|(_, object)| paths.contains(&object.path.as_str()));
+        objects.map(|(name, object)| (name, (object.session, object.state))).collect()
     }
 
     /// Releases the holder twice by force, then uses the lock normally.
@@ -284,10 +289,10 @@ impl LockFixture {
                 "session_lives"
             ]
         );
-        self.release_late(path, &names[0]).await;
+        self.release_lost_lock(path, &names[0]).await;
         let plan = self.force_release(path, 0).await;
         assert!(plan.effects[0].sentence.contains(&self.session_of(&names[2]).await));
-        self.release_late(path, &names[1]).await;
+        self.release_lost_lock(path, &names[1]).await;
         self.peer.release(&names[2]).await.unwrap();
         for name in &names {
             self.peer.hold(name).await;
@@ -305,7 +310,7 @@ impl LockFixture {
         self.peer.release(&names[0]).await.unwrap();
         let second = self.force_release(path, 0).await;
         assert!(clause_codes(&second).contains(&"next_holder"));
-        self.release_late(path, &names[1]).await;
+        self.release_lost_lock(path, &names[1]).await;
         self.peer.release(&names[2]).await.unwrap();
 
         let path = "/freed/writer";
@@ -317,7 +322,7 @@ impl LockFixture {
             2,
             "both readers"
         );
-        self.release_late(path, &names[0]).await;
+        self.release_lost_lock(path, &names[0]).await;
         for name in &names[1..3] {
             self.peer.release(name).await.unwrap();
         }
@@ -350,8 +355,8 @@ pub(crate) fn contender_paths(lock: &LockBody) -> Vec<&str> {
     lock.lock.holders.iter().chain(&lock.lock.waiters).map(|member| member.path.as_str()).collect()
 }
 
-pub(crate) fn strings(answer: &Value) -> Vec<&str> {
-    answer.as_array().expect("a list").iter().map(|text| text.as_str().expect("a text")).collect()
+pub(crate) fn strings(reply: &Value) -> Vec<&str> {
+    reply.as_array().expect("a list").iter().map(|text| text.as_str().expect("a text")).collect()
 }
 
 pub(crate) fn assert_states(members: &[Member], state: MemberState) {
@@ -394,6 +399,6 @@ async fn holder_paths(fixture: &LockFixture, path: &str) -> BTreeSet<String> {
 }
 
 fn session_in(sentence: &str) -> String {
-    let at = sentence.find("0x").unwrap_or_else(|| panic!("no session in {sentence}"));
-    sentence[at..at + 18].to_owned()
+    let start = sentence.find("0x").unwrap_or_else(|| panic!("no session in {sentence}"));
+    sentence[start..start + 18].to_owned()
 }

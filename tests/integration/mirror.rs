@@ -20,8 +20,8 @@ pub(crate) async fn assert_matches_tree(console: &Console, observer: &Client, ro
             .into_iter()
             // The root is in no listing.
             .filter(|(path, _)| path != "/")
-            .map(|(path, seen)| {
-                let stat = seen.stat;
+            .map(|(path, znode)| {
+                let stat = znode.stat;
                 (path, (stat.czxid, stat.version, stat.data_length, stat.num_children))
             })
             .collect();
@@ -29,14 +29,14 @@ pub(crate) async fn assert_matches_tree(console: &Console, observer: &Client, ro
         if walked == mirrored {
             return Ok(());
         }
-        let differ: Vec<_> = walked
+        let differences: Vec<_> = walked
             .keys()
             .chain(mirrored.keys())
             .filter(|path| walked.get(*path) != mirrored.get(*path))
             .map(|path| format!("{path}: read {:?}, mirrored {:?}", walked.get(path), mirrored.get(path)))
             .take(5)
             .collect();
-        Err(format!("{} read, {} mirrored, {differ:#?}", walked.len(), mirrored.len()))
+        Err(format!("{} read, {} mirrored, {differences:#?}", walked.len(), mirrored.len()))
     })
     .await;
 }
@@ -126,12 +126,12 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
     let mut stream = StreamClient::open(&fixture.console).await;
     let path = ZnodePath::parse("/seen").unwrap();
     let id = stream.subscribe(View::Children(ChildRange::first(path, 100))).await;
-    let shows = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
-    stream.wait_for(id, "the directory", shows(1)).await;
+    let has_total = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
+    stream.wait_for(id, "the directory", has_total(1)).await;
     let mut delays = Vec::new();
-    for n in 0..20_u32 {
-        zookeeper::put(&client, &format!("/seen/n{n:02}"), b"").await;
-        delays.push(stream.wait_for(id, "a new child", shows(n + 2)).await);
+    for number in 0..20_u32 {
+        zookeeper::put(&client, &format!("/seen/n{number:02}"), b"").await;
+        delays.push(stream.wait_for(id, "a new child", has_total(number + 2)).await);
         tokio::time::sleep(Duration::from_millis(60)).await;
     }
     // Other tests may delay single changes.
@@ -144,13 +144,13 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
         let kinds = async |path: &str| {
             let page: JournalPage =
                 fixture.console.get_json(&format!("/clusters/test/events?path={path}")).await;
-            let about = page.events.iter().filter(|event| event.path.is_some());
-            about.map(|event| event.kind).collect::<Vec<_>>()
+            let events = page.events.iter().filter(|event| event.path.is_some());
+            events.map(|event| event.kind).collect::<Vec<_>>()
         };
         let reported = (kinds("/seen/n00").await, kinds("/seen/n01").await);
-        let happened =
+        let expected =
             (vec![EventKind::Created, EventKind::DataChanged], vec![EventKind::Created, EventKind::Deleted]);
-        if reported == happened { Ok(()) } else { Err(reported) }
+        if reported == expected { Ok(()) } else { Err(reported) }
     })
     .await;
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness::console::NO_ZOOKEEPER;
-use harness::idp::{AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, Idp, TokenSignature};
+use harness::idp::{AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, IdentityProvider, TokenSignature};
 use harness::{Console, Reply};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{LoginMethod, UserBody};
@@ -12,22 +12,22 @@ use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{AuthMode, RefusalCode, Role, View};
 
 const INVALID_SIGNATURES: [TokenSignature; 5] = [
-    TokenSignature::Foreign,
-    TokenSignature::Unknown,
-    TokenSignature::Confused,
-    TokenSignature::Shared,
-    TokenSignature::Nothing,
+    TokenSignature::WrongKey,
+    TokenSignature::UnknownKeyId,
+    TokenSignature::HmacWithPublicKey,
+    TokenSignature::HmacWithClientSecret,
+    TokenSignature::Unsigned,
 ];
 
 struct OidcFixture {
-    idp: Idp,
+    idp: IdentityProvider,
     console: Console,
     _folder: tempfile::TempDir,
 }
 
 impl OidcFixture {
     async fn start() -> Self {
-        let idp = Idp::start().await;
+        let idp = IdentityProvider::start().await;
         let folder = tempfile::tempdir().unwrap();
         let roles = "roles = { admin = ['zk'], viewer = ['staff', 'user:sub-7'] }\napprovers = ['zk']\n";
         let toml = idp.console_config(folder.path()) + roles;
@@ -47,20 +47,20 @@ impl OidcFixture {
         assert!(cookie.contains("SameSite=Lax") && cookie.contains("HttpOnly"), "{cookie}");
         let location = reply.headers["location"].to_str().unwrap();
         assert!(location.starts_with(&format!("{}/authorize?", self.idp.issuer)), "{location}");
-        (AuthorizationRequest::read(location), cookie.split(';').next().unwrap().to_owned())
+        (AuthorizationRequest::parse(location), cookie.split(';').next().unwrap().to_owned())
     }
 
-    async fn finish_sign_in(&self, asked: &AuthorizationRequest, kept: &str, code: &str) -> Reply {
-        let state = asked.get("state");
-        self.get(&format!("/oidc/callback?code={code}&state={state}"), &[("cookie", kept)]).await
+    async fn finish_sign_in(&self, request: &AuthorizationRequest, state_cookie: &str, code: &str) -> Reply {
+        let state = request.get("state");
+        self.get(&format!("/oidc/callback?code={code}&state={state}"), &[("cookie", state_cookie)]).await
     }
 
-    async fn sign_in(&self, signed: TokenSignature, change: impl Fn(&mut Value)) -> Reply {
-        let (asked, kept) = self.start_sign_in("", &[]).await;
-        let mut claims = self.idp.claims(&asked, "sub-1", &["staff", "zk"]);
+    async fn sign_in(&self, signature: TokenSignature, change: impl Fn(&mut Value)) -> Reply {
+        let (request, state_cookie) = self.start_sign_in("", &[]).await;
+        let mut claims = self.idp.claims(&request, "sub-1", &["staff", "zk"]);
         change(&mut claims);
-        let code = self.idp.issue_code(&asked, Some(&claims), signed);
-        self.finish_sign_in(&asked, &kept, &code).await
+        let code = self.idp.issue_code(&request, Some(&claims), signature);
+        self.finish_sign_in(&request, &state_cookie, &code).await
     }
 }
 
@@ -87,33 +87,33 @@ fn assert_refused(reply: &Reply, what: &str) -> SignInError {
 
 fn sign_in_error(reply: &Reply) -> Option<SignInError> {
     let location = reply.headers.get("location")?.to_str().ok()?;
-    let why = location.strip_prefix("/login?why=")?;
-    SignInError::from_name(why).filter(|_| reply.status == 303)
+    let error = location.strip_prefix("/login?why=")?;
+    SignInError::from_name(error).filter(|_| reply.status == 303)
 }
 
 #[tokio::test]
 async fn provider_signs_in_its_users() {
     let fixture = OidcFixture::start().await;
-    let offer: LoginMethod = fixture.console.get_json("/login").await;
-    assert_eq!((offer.mode, offer.start.as_deref()), (AuthMode::Oidc, Some("/oidc/start")));
-    let (asked, _) = fixture.start_sign_in("", &[]).await;
+    let method: LoginMethod = fixture.console.get_json("/login").await;
+    assert_eq!((method.mode, method.start.as_deref()), (AuthMode::Oidc, Some("/oidc/start")));
+    let (request, _) = fixture.start_sign_in("", &[]).await;
     for (name, value) in
         [("response_type", "code"), ("client_id", CLIENT_ID), ("code_challenge_method", "S256")]
     {
-        assert_eq!(asked.get(name), value);
+        assert_eq!(request.get(name), value);
     }
-    assert_eq!(asked.get("redirect_uri"), "http://127.0.0.1:9180/oidc/callback");
+    assert_eq!(request.get("redirect_uri"), "http://127.0.0.1:9180/oidc/callback");
     assert!(
-        asked.get("scope").contains("openid")
-            && asked.get("state").len() >= 43
-            && asked.get("nonce").len() >= 43
+        request.get("scope").contains("openid")
+            && request.get("state").len() >= 43
+            && request.get("nonce").len() >= 43
     );
 
-    for signed in [TokenSignature::Rsa, TokenSignature::Ed25519] {
-        let (asked, kept) = fixture.start_sign_in("?back=/c/test/locks", &[]).await;
-        let claims = fixture.idp.claims(&asked, "sub-1", &["staff", "zk"]);
-        let code = fixture.idp.issue_code(&asked, Some(&claims), signed);
-        let reply = fixture.finish_sign_in(&asked, &kept, &code).await;
+    for signature in [TokenSignature::Rsa, TokenSignature::Ed25519] {
+        let (request, state_cookie) = fixture.start_sign_in("?back=/c/test/locks", &[]).await;
+        let claims = fixture.idp.claims(&request, "sub-1", &["staff", "zk"]);
+        let code = fixture.idp.issue_code(&request, Some(&claims), signature);
+        let reply = fixture.finish_sign_in(&request, &state_cookie, &code).await;
         assert_eq!(
             (reply.status, reply.headers["location"].to_str().unwrap()),
             (303, "/c/test/locks"),
@@ -137,13 +137,13 @@ async fn provider_signs_in_its_users() {
 async fn invalid_tokens_are_refused() {
     let fixture = OidcFixture::start().await;
     let now = zooscope::clock::now().0 / 1_000;
-    for signed in INVALID_SIGNATURES {
-        assert_refused(&fixture.sign_in(signed, |_| {}).await, &format!("{signed:?}"));
+    for signature in INVALID_SIGNATURES {
+        assert_refused(&fixture.sign_in(signature, |_| {}).await, &format!("{signature:?}"));
     }
     let tampered =
         fixture.sign_in(TokenSignature::Tampered, |claims| claims["groups"] = json!(["staff"])).await;
     assert_refused(&tampered, "tampered");
-    let wrong: [(&str, Value); 20] = [
+    let invalid: [(&str, Value); 20] = [
         ("iss", json!("https://evil.example")),
         ("iss", json!(format!("{}/", fixture.idp.issuer))),
         ("iss", Value::Null),
@@ -165,14 +165,14 @@ async fn invalid_tokens_are_refused() {
         ("groups", json!({"zk": true})),
         ("groups", Value::Null),
     ];
-    for (claim, value) in wrong {
+    for (claim, value) in invalid {
         let reply = fixture.sign_in(TokenSignature::Rsa, |claims| set_claim(claims, claim, &value)).await;
-        let why = assert_refused(&reply, &format!("{claim} = {value}"));
-        assert_eq!(why == SignInError::NoRole, claim == "groups", "{claim} = {value}: {why:?}");
+        let error = assert_refused(&reply, &format!("{claim} = {value}"));
+        assert_eq!(error == SignInError::NoRole, claim == "groups", "{claim} = {value}: {error:?}");
     }
-    let (asked, kept) = fixture.start_sign_in("", &[]).await;
-    let none = fixture.idp.issue_code(&asked, None, TokenSignature::Rsa);
-    assert_refused(&fixture.finish_sign_in(&asked, &kept, &none).await, "no token");
+    let (request, state_cookie) = fixture.start_sign_in("", &[]).await;
+    let none = fixture.idp.issue_code(&request, None, TokenSignature::Rsa);
+    assert_refused(&fixture.finish_sign_in(&request, &state_cookie, &none).await, "no token");
     assert!(fixture.idp.key_request_count() <= 3, "unknown keys don't cause many requests to the provider");
     assert!(!fixture.console.log().contains(CLIENT_SECRET), "nothing secret is logged");
 }
@@ -180,47 +180,54 @@ async fn invalid_tokens_are_refused() {
 #[tokio::test]
 async fn code_is_single_use_and_bound_to_browser() {
     let fixture = OidcFixture::start().await;
-    let ready = async || {
-        let (asked, kept) = fixture.start_sign_in("", &[]).await;
-        let claims = fixture.idp.claims(&asked, "sub-1", &["zk"]);
-        let code = fixture.idp.issue_code(&asked, Some(&claims), TokenSignature::Rsa);
-        (asked, kept, code)
+    let authorize = async || {
+        let (request, state_cookie) = fixture.start_sign_in("", &[]).await;
+        let claims = fixture.idp.claims(&request, "sub-1", &["zk"]);
+        let code = fixture.idp.issue_code(&request, Some(&claims), TokenSignature::Rsa);
+        (request, state_cookie, code)
     };
-    let (asked, kept, code) = ready().await;
-    let state = asked.get("state").to_owned();
+    let (request, state_cookie, code) = authorize().await;
+    let state = request.get("state").to_owned();
     let other = fixture.start_sign_in("", &[]).await.1;
-    let why = assert_refused(&fixture.finish_sign_in(&asked, &other, &code).await, "another browser");
-    assert_eq!(why, SignInError::UnknownAttempt);
+    let error = assert_refused(&fixture.finish_sign_in(&request, &other, &code).await, "another browser");
+    assert_eq!(error, SignInError::UnknownAttempt);
     assert_refused(
-        &fixture.finish_sign_in(&asked, &kept, &code).await,
+        &fixture.finish_sign_in(&request, &state_cookie, &code).await,
         "a state is used up by a failed attempt",
     );
 
-    let (asked, kept, code) = ready().await;
-    assert_eq!(fixture.finish_sign_in(&asked, &kept, &code).await.status, 303);
-    assert_refused(&fixture.finish_sign_in(&asked, &kept, &code).await, "a replay");
-    let (later, kept, _) = ready().await;
-    assert_refused(&fixture.finish_sign_in(&later, &kept, &code).await, "a used code");
+    let (request, state_cookie, code) = authorize().await;
+    assert_eq!(fixture.finish_sign_in(&request, &state_cookie, &code).await.status, 303);
+    assert_refused(&fixture.finish_sign_in(&request, &state_cookie, &code).await, "a replay");
+    let (later, state_cookie, _) = authorize().await;
+    assert_refused(&fixture.finish_sign_in(&later, &state_cookie, &code).await, "a used code");
 
     for (path, what) in [
         (format!("/oidc/callback?code={code}"), "no state"),
         (format!("/oidc/callback?code={code}&state={state}x"), "another state"),
         (format!("/oidc/callback?code={code}&state="), "an empty state"),
     ] {
-        assert_refused(&fixture.get(&path, &[("cookie", &kept)]).await, what);
+        assert_refused(&fixture.get(&path, &[("cookie", &state_cookie)]).await, what);
     }
-    let (asked, kept, code) = ready().await;
-    let mixed = format!("/oidc/callback?code={code}&state={}&iss=https://evil.example", asked.get("state"));
-    assert_refused(&fixture.get(&mixed, &[("cookie", &kept)]).await, "a response of another provider");
-    let (asked, kept, _) = ready().await;
-    let denied = format!("/oidc/callback?error=access_denied&state={}", asked.get("state"));
-    let why = assert_refused(&fixture.get(&denied, &[("cookie", &kept)]).await, "the provider refuses");
-    assert_eq!(why, SignInError::Refused);
+    let (request, state_cookie, code) = authorize().await;
+    let mixed = format!("/oidc/callback?code={code}&state={}&iss=https://evil.example", request.get("state"));
+    assert_refused(
+        &fixture.get(&mixed, &[("cookie", &state_cookie)]).await,
+        "a response of another provider",
+    );
+    let (request, state_cookie, _) = authorize().await;
+    let denied = format!("/oidc/callback?error=access_denied&state={}", request.get("state"));
+    let error =
+        assert_refused(&fixture.get(&denied, &[("cookie", &state_cookie)]).await, "the provider refuses");
+    assert_eq!(error, SignInError::Refused);
     // A stolen code is useless without its verifier.
-    let (victim, _, code) = ready().await;
-    let (asked, kept, _) = ready().await;
-    assert_ne!(victim.get("code_challenge"), asked.get("code_challenge"));
-    assert_refused(&fixture.finish_sign_in(&asked, &kept, &code).await, "the code of another sign-in");
+    let (victim, _, code) = authorize().await;
+    let (request, state_cookie, _) = authorize().await;
+    assert_ne!(victim.get("code_challenge"), request.get("code_challenge"));
+    assert_refused(
+        &fixture.finish_sign_in(&request, &state_cookie, &code).await,
+        "the code of another sign-in",
+    );
 
     for back in ["//evil.example", "https://evil.example", "/%5Cevil.example", "evil"] {
         let reply = fixture.get(&format!("/oidc/start?back={back}"), &[]).await;
@@ -235,25 +242,28 @@ async fn step_up_needs_fresh_proof_of_same_user() {
     assert_eq!(sign_in_error(&reply), Some(SignInError::Ended), "step-up needs a session");
     let now = zooscope::clock::now().0 / 1_000;
     let cookie = session_cookie(&fixture.sign_in(TokenSignature::Rsa, |_| {}).await).unwrap();
-    let again = async |change: &dyn Fn(&mut Value)| {
-        let (asked, kept) = fixture.start_sign_in("?again=true", &[("cookie", &cookie)]).await;
-        assert_eq!((asked.get("prompt"), asked.get("max_age")), ("login", "0"));
-        let mut claims = fixture.idp.claims(&asked, "sub-1", &["zk"]);
+    let step_up = async |change: &dyn Fn(&mut Value)| {
+        let (request, state_cookie) = fixture.start_sign_in("?again=true", &[("cookie", &cookie)]).await;
+        assert_eq!((request.get("prompt"), request.get("max_age")), ("login", "0"));
+        let mut claims = fixture.idp.claims(&request, "sub-1", &["zk"]);
         change(&mut claims);
-        let code = fixture.idp.issue_code(&asked, Some(&claims), TokenSignature::Rsa);
-        fixture.finish_sign_in(&asked, &kept, &code).await
+        let code = fixture.idp.issue_code(&request, Some(&claims), TokenSignature::Rsa);
+        fixture.finish_sign_in(&request, &state_cookie, &code).await
     };
-    assert_refused(&again(&|claims| claims["auth_time"] = json!(now - 3_600)).await, "an old authentication");
+    assert_refused(
+        &step_up(&|claims| claims["auth_time"] = json!(now - 3_600)).await,
+        "an old authentication",
+    );
     let missing = |claims: &mut Value| drop(claims.as_object_mut().unwrap().remove("auth_time"));
-    assert_refused(&again(&missing).await, "no proof");
-    assert_refused(&again(&|claims| claims["sub"] = json!("sub-2")).await, "another user");
-    assert_eq!(again(&|_| {}).await.status, 303);
+    assert_refused(&step_up(&missing).await, "no proof");
+    assert_refused(&step_up(&|claims| claims["sub"] = json!("sub-2")).await, "another user");
+    assert_eq!(step_up(&|_| {}).await.status, 303);
 }
 
 #[tokio::test]
 async fn only_provider_signs_users_out() {
     let fixture = OidcFixture::start().await;
-    let order = async |token: &str| {
+    let post_logout = async |token: &str| {
         let form = format!("logout_token={token}");
         let request = fixture.console.root_request("POST", "/oidc/backchannel");
         let request = request.header("content-type", "application/x-www-form-urlencoded");
@@ -266,14 +276,15 @@ async fn only_provider_signs_users_out() {
     let (first, second) = (signed_in().await, signed_in().await);
     let other = fixture.sign_in(TokenSignature::Rsa, |claims| claims["sub"] = json!("sub-2")).await;
     let other = session_cookie(&other).unwrap();
-    let alive = async |cookie: &str| fixture.console.with_cookie(cookie).get("/session").await.status == 200;
+    let is_signed_in =
+        async |cookie: &str| fixture.console.with_cookie(cookie).get("/session").await.status == 200;
     let valid = || fixture.idp.logout_claims("sub-1", "order-1");
     let now = zooscope::clock::now().0 / 1_000;
 
     // Invalid logout tokens.
-    let mut wrong: Vec<(&str, Value, TokenSignature)> = Vec::new();
-    for signed in INVALID_SIGNATURES.into_iter().chain([TokenSignature::Tampered]) {
-        wrong.push(("invalid signature", valid(), signed));
+    let mut invalid: Vec<(&str, Value, TokenSignature)> = Vec::new();
+    for signature in INVALID_SIGNATURES.into_iter().chain([TokenSignature::Tampered]) {
+        invalid.push(("invalid signature", valid(), signature));
     }
     for (what, change) in [
         ("iss", json!({"iss": "http://127.0.0.1:1"})),
@@ -299,18 +310,18 @@ async fn only_provider_signs_users_out() {
         for (key, value) in change.as_object().unwrap() {
             set_claim(&mut claims, key, value);
         }
-        wrong.push((what, claims, TokenSignature::Rsa));
+        invalid.push((what, claims, TokenSignature::Rsa));
     }
-    for (number, (what, claims, signed)) in wrong.iter().enumerate() {
+    for (number, (what, claims, signature)) in invalid.iter().enumerate() {
         if number % 10 == 9 {
             tokio::time::sleep(Duration::from_millis(1_100)).await;
         }
-        let reply = order(&fixture.idp.sign(claims, *signed)).await;
-        assert_eq!(reply.status, 400, "{what} {signed:?}: {}", reply.text);
-        assert!(alive(&first).await && alive(&second).await, "{what}");
+        let reply = post_logout(&fixture.idp.sign(claims, *signature)).await;
+        assert_eq!(reply.status, 400, "{what} {signature:?}: {}", reply.text);
+        assert!(is_signed_in(&first).await && is_signed_in(&second).await, "{what}");
     }
     for text in ["", "x", "a.b.c", "....", &"a".repeat(3_000)] {
-        assert!(order(text).await.status >= 400, "{text}");
+        assert!(post_logout(text).await.status >= 400, "{text}");
     }
     let without_token = fixture.console.root_request("POST", "/oidc/backchannel");
     assert_eq!(fixture.console.send(without_token).await.status, 400);
@@ -320,26 +331,29 @@ async fn only_provider_signs_users_out() {
     let mut stream = user.stream(Codec::Json).await;
     stream.load(View::Overview).await;
     let token = fixture.idp.sign(&valid(), TokenSignature::Rsa);
-    let reply = order(&token).await;
+    let reply = post_logout(&token).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     assert_eq!(reply.headers["cache-control"], "no-store");
-    assert!(!alive(&first).await && !alive(&second).await, "all sessions of the user have ended");
-    assert!(alive(&other).await, "other users keep their sessions");
+    assert!(
+        !is_signed_in(&first).await && !is_signed_in(&second).await,
+        "all sessions of the user have ended"
+    );
+    assert!(is_signed_in(&other).await, "other users keep their sessions");
     let (reason, _) = stream.wait_until_closed(Duration::from_secs(5)).await;
     assert!(reason.unwrap_or_default().contains("sign in again"));
     // A logout token works once.
     let third = signed_in().await;
-    assert_eq!(order(&token).await.status, 400);
-    assert!(alive(&third).await);
+    assert_eq!(post_logout(&token).await.status, 400);
+    assert!(is_signed_in(&third).await);
     assert!(!fixture.console.log().contains(&token), "the token is not logged");
 
     // Most requests of a flood are refused immediately.
     let flood = (0..100).map(|number| {
         let token = fixture
             .idp
-            .sign(&fixture.idp.logout_claims("nobody", &format!("flood-{number}")), TokenSignature::Foreign);
-        let order = &order;
-        async move { order(&token).await.status }
+            .sign(&fixture.idp.logout_claims("nobody", &format!("flood-{number}")), TokenSignature::WrongKey);
+        let post_logout = &post_logout;
+        async move { post_logout(&token).await.status }
     });
     let statuses = futures::future::join_all(flood).await;
     assert!(statuses.iter().filter(|status| **status == 503).count() >= 50, "{statuses:?}");

@@ -39,9 +39,9 @@ async fn plan_is_bound_to_user_and_executed_once() {
     }
     let plan = ann.plan(&action).await.unwrap();
     let request = confirmation(&plan.confirm.expected, "ticket-1");
-    for at in [0, plan.digest.len() / 2, plan.digest.len() - 1] {
+    for index in [0, plan.digest.len() / 2, plan.digest.len() - 1] {
         let mut digest = plan.digest.clone().into_bytes();
-        digest[at] = if digest[at] == b'0' { b'1' } else { b'0' };
+        digest[index] = if digest[index] == b'0' { b'1' } else { b'0' };
         let reply = ann.post_execution(&String::from_utf8(digest).unwrap(), &request).await;
         assert_eq!(reply.problem().code, RefusalCode::UnknownPlan);
     }

@@ -26,8 +26,8 @@ async fn plan_with_requirements(user: &ApiClient, action: &Action) -> PlanBody {
     user.post("/clusters/test/plans", action).await.result().unwrap()
 }
 
-async fn execution_error(who: &ApiClient, plan: &Plan, body: &ExecuteRequest) -> RefusalCode {
-    who.post_execution(&plan.digest, body).await.problem().code
+async fn execution_error(user: &ApiClient, plan: &Plan, body: &ExecuteRequest) -> RefusalCode {
+    user.post_execution(&plan.digest, body).await.problem().code
 }
 
 #[tokio::test]
@@ -64,7 +64,7 @@ async fn policy_rules_restrict_actions_by_path() {
     let free = hold_lock(&kazoo, &bob, "/free/lock").await;
     let pay = hold_lock(&kazoo, &bob, "/pay/lock").await;
     let fixed = hold_lock(&kazoo, &bob, "/fixed/lock").await;
-    for (who, action, allowed) in [
+    for (user, action, allowed) in [
         (&vic, &free, false),
         (&ann, &free, true),
         (&bob, &free, true),
@@ -73,12 +73,13 @@ async fn policy_rules_restrict_actions_by_path() {
         (&ann, &fixed, false),
         (&bob, &fixed, false),
     ] {
-        let planned = who.plan(action).await;
+        let planned = user.plan(action).await;
         let refused = planned.as_ref().err().map(|problem| problem.code);
         assert_eq!(refused, (!allowed).then_some(RefusalCode::Forbidden), "{action:?}");
         let path = action.path().unwrap().to_string();
-        let may: PermissionsBody = who.get_json(&format!("/clusters/test/may?path={path}")).await;
-        let release = may.permissions.iter().find(|one| one.permission == "release").unwrap();
+        let permissions: PermissionsBody = user.get_json(&format!("/clusters/test/may?path={path}")).await;
+        let release =
+            permissions.permissions.iter().find(|permission| permission.permission == "release").unwrap();
         assert_eq!((release.allowed, release.because.is_none()), (allowed, allowed), "{path}");
     }
     // A plan belongs to the user who reviewed it.
@@ -95,7 +96,7 @@ async fn policy_rules_restrict_actions_by_path() {
     assert_eq!(executed.outcome, Outcome::Done, "{executed:?}");
 
     let audit: Value = bob.get_json("/audit").await;
-    let line = &audit["items"][0];
+    let entry = &audit["items"][0];
     for (key, value) in [
         ("who", "bob"),
         ("subject", "local:bob"),
@@ -103,13 +104,14 @@ async fn policy_rules_restrict_actions_by_path() {
         ("address", "127.0.0.1"),
         ("ticket", "INC-7"),
     ] {
-        assert_eq!(line[key], value, "{key}");
+        assert_eq!(entry[key], value, "{key}");
     }
     let own: AuditPage = ann.get_json("/audit").await;
-    assert!(own.items.iter().all(|line| line.subject == "local:ann"), "{own:?}");
-    let lines: Vec<_> = own.items.iter().map(|line| (line.kind.as_str(), line.outcome.as_deref())).collect();
+    assert!(own.items.iter().all(|entry| entry.subject == "local:ann"), "{own:?}");
+    let entries: Vec<_> =
+        own.items.iter().map(|entry| (entry.kind.as_str(), entry.outcome.as_deref())).collect();
     let denied = ("release", Some("denied"));
-    assert_eq!(lines, [denied, denied, ("login", Some("done"))], "denied actions and the sign-in");
+    assert_eq!(entries, [denied, denied, ("login", Some("done"))], "denied actions and the sign-in");
     assert_eq!(own.items[0].path, fixed.path().map(ToString::to_string));
     assert!(!own.items[0].detail.as_ref().unwrap().is_empty());
     let wrong = json!({"user": "my-own-secret", "password": "my-other-secret"});
@@ -144,25 +146,25 @@ async fn approved_action_is_executed_once() {
     assert_eq!(plan.requirements.approvals, 1);
     let plan = plan.plan;
     let body = confirmation(&plan.confirm.expected, "two-1");
-    let ask = async || {
+    let request_approval = async || {
         let reply = ann.post_execution(&plan.digest, &body).await;
         assert_eq!(reply.status, 202, "{}", reply.text);
         reply.json::<ApprovalRequired>().approval
     };
-    let approval = ask().await;
-    assert_eq!(ask().await.id, approval.id, "the request is not repeated");
+    let approval = request_approval().await;
+    assert_eq!(request_approval().await.id, approval.id, "the request is not repeated");
     assert_eq!((approval.requested_by.as_str(), approval.state), ("ann", ApprovalState::Waiting));
-    let list = async |who: &ApiClient| who.get_json::<Vec<ApprovalBody>>("/approvals").await.len();
+    let list = async |user: &ApiClient| user.get_json::<Vec<ApprovalBody>>("/approvals").await.len();
     assert_eq!([list(&vic).await, list(&ann).await, list(&bob).await, list(&eve).await], [0, 1, 1, 1]);
 
-    let decide = json!({"digest": plan.digest, "reason": "seen"});
+    let decision = json!({"digest": plan.digest, "reason": "seen"});
     let approve = format!("/approvals/{}/approve", approval.id);
-    for (who, expected) in [(&vic, RefusalCode::Forbidden), (&ann, RefusalCode::Forbidden)] {
-        assert_eq!(who.post(&approve, &decide).await.problem().code, expected);
+    for (user, expected) in [(&vic, RefusalCode::Forbidden), (&ann, RefusalCode::Forbidden)] {
+        assert_eq!(user.post(&approve, &decision).await.problem().code, expected);
     }
     let other = json!({"digest": "another", "reason": "seen"});
     assert_eq!(eve.post(&approve, &other).await.problem().code, RefusalCode::Changed);
-    let (first, second) = tokio::join!(eve.post(&approve, &decide), bob.post(&approve, &decide));
+    let (first, second) = tokio::join!(eve.post(&approve, &decision), bob.post(&approve, &decision));
     let mut statuses = [first.status, second.status];
     statuses.sort_unstable();
     assert_eq!(statuses, [200, 409], "{} {}", first.text, second.text);
@@ -190,8 +192,8 @@ async fn approved_action_is_executed_once() {
         executed.audit_id
     );
     let again = ExecuteRequest { idempotency_key: "two-4".into(), ..body };
-    let gone = ann.post_execution(&plan.digest, &again).await;
-    assert_ne!(gone.status, 200, "{}", gone.text);
+    let repeated = ann.post_execution(&plan.digest, &again).await;
+    assert_ne!(repeated.status, 200, "{}", repeated.text);
     let audit: Value = bob.get_json("/audit?limit=100").await;
     let text = audit.to_string();
     assert!(text.contains("request approval of release") && text.contains("approve the plan"), "{text}");
@@ -203,33 +205,33 @@ async fn changed_action_is_not_approved_or_executed() {
     let Some(fixture) = start_with_users(rules).await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
-    let wait = async |path: &str, key: &str| {
+    let request_approval = async |path: &str, key: &str| {
         let action = hold_lock(&kazoo, &ann, path).await;
         let plan = ann.plan(&action).await.unwrap();
         let body = confirmation(&plan.confirm.expected, key);
         let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
         (plan, body, waiting.approval.id)
     };
-    let (plan, body, id) = wait("/two/rejected", "r-1").await;
-    let decide = json!({"digest": plan.digest, "reason": "no"});
-    assert_eq!(bob.post(&format!("/approvals/{id}/reject"), &decide).await.status, 200);
+    let (plan, body, id) = request_approval("/two/rejected", "r-1").await;
+    let decision = json!({"digest": plan.digest, "reason": "no"});
+    assert_eq!(bob.post(&format!("/approvals/{id}/reject"), &decision).await.status, 200);
     assert_eq!(execution_error(&ann, &plan, &body).await, RefusalCode::Rejected);
 
-    let (plan, body, id) = wait("/two/drifts", "d-1").await;
-    let decide = json!({"digest": plan.digest, "reason": "yes"});
-    assert_eq!(bob.post(&format!("/approvals/{id}/approve"), &decide).await.status, 200);
+    let (plan, body, id) = request_approval("/two/drifts", "d-1").await;
+    let decision = json!({"digest": plan.digest, "reason": "yes"});
+    assert_eq!(bob.post(&format!("/approvals/{id}/approve"), &decision).await.status, 200);
     kazoo.release("-two-drifts").await.unwrap();
     kazoo.wait_for_state("-two-drifts", ObjectState::Idle).await;
     wait_until_changed(&ann, &id).await;
     let reply = ann.post_execution(&plan.digest, &body).await;
     assert_ne!(reply.status, 200, "{}", reply.text);
 
-    let (plan, _, id) = wait("/two/gone", "g-1").await;
+    let (plan, _, id) = request_approval("/two/gone", "g-1").await;
     kazoo.release("-two-gone").await.unwrap();
     kazoo.wait_for_state("-two-gone", ObjectState::Idle).await;
     wait_until_changed(&bob, &id).await;
-    let decide = json!({"digest": plan.digest, "reason": "yes"});
-    let reply = bob.post(&format!("/approvals/{id}/approve"), &decide).await;
+    let decision = json!({"digest": plan.digest, "reason": "yes"});
+    let reply = bob.post(&format!("/approvals/{id}/approve"), &decision).await;
     assert_eq!(reply.problem().code, RefusalCode::Changed);
 }
 
@@ -272,8 +274,8 @@ async fn old_sign_in_requires_step_up() {
     tokio::time::sleep(Duration::from_secs(11)).await;
     let body = confirmation(&plan.plan.confirm.expected, "up-1");
     assert_eq!(execution_error(&ann, &plan.plan, &body).await, RefusalCode::StepUp);
-    let proved = ann.post("/session/step-up", &json!({"password": harness::user::PASSWORD})).await;
-    let cookie = harness::user::session_cookie(&proved).unwrap();
+    let reply = ann.post("/session/step-up", &json!({"password": harness::user::PASSWORD})).await;
+    let cookie = harness::user::session_cookie(&reply).unwrap();
     let ann = fixture.console.with_cookie(cookie);
     let executed = ann.execute(&plan.plan.digest, &body).await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done);
@@ -298,8 +300,8 @@ async fn restore_can_require_approval() {
     let waiting: ApprovalRequired = ann.post_execution(&plan.digest, &body).await.json();
     let approvals: Vec<ApprovalBody> = eve.get_json("/approvals").await;
     assert!(!approvals[0].changed, "{approvals:?}");
-    let decide = json!({"digest": plan.digest, "reason": "seen"});
-    let reply = eve.post(&format!("/approvals/{}/approve", waiting.approval.id), &decide).await;
+    let decision = json!({"digest": plan.digest, "reason": "seen"});
+    let reply = eve.post(&format!("/approvals/{}/approve", waiting.approval.id), &decision).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     let restored = ann.execute(&plan.digest, &body).await.unwrap();
     assert_eq!(restored.outcome, Outcome::Done, "{:?}", restored.refusal);
@@ -316,9 +318,9 @@ async fn denial_applies_to_actions_without_path() {
     let [eve, bob] = console.sign_in_each(["eve", "bob"]).await;
     let freeze = json!({"on": true, "reason": "an incident"});
     assert_eq!(eve.post("/freeze", &freeze).await.problem().code, RefusalCode::Forbidden);
-    let decide = json!({"digest": "none", "reason": "seen"});
-    assert_eq!(eve.post("/approvals/none/approve", &decide).await.problem().code, RefusalCode::Forbidden);
+    let decision = json!({"digest": "none", "reason": "seen"});
+    assert_eq!(eve.post("/approvals/none/approve", &decision).await.problem().code, RefusalCode::Forbidden);
     assert_eq!(bob.post("/freeze", &freeze).await.status, 200);
     let audit: AuditPage = bob.get_json("/audit?limit=100").await;
-    assert!(audit.items.iter().all(|line| line.subject == "local:bob"), "{audit:?}");
+    assert!(audit.items.iter().all(|entry| entry.subject == "local:bob"), "{audit:?}");
 }

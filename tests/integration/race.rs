@@ -33,18 +33,18 @@ async fn random_pause(below_ms: u64) {
     tokio::time::sleep(Duration::from_millis(random_below(below_ms))).await;
 }
 
-/// Releases the current holder until `left` is 0.
-async fn release_repeatedly(console: &Console, path: &str, left: &AtomicU32, end: Instant) -> Tally {
+/// Releases the current holder until `remaining` is 0.
+async fn release_repeatedly(console: &Console, path: &str, remaining: &AtomicU32, end: Instant) -> Tally {
     let mut counts = Tally::default();
-    let take = |left: u32| left.checked_sub(1);
-    while Instant::now() < end && left.load(Ordering::Relaxed) > 0 {
+    let decrement = |remaining: u32| remaining.checked_sub(1);
+    while Instant::now() < end && remaining.load(Ordering::Relaxed) > 0 {
         let Some(holder) = console.lock(path).await.and_then(|lock| lock.lock.holders.into_iter().next())
         else {
             random_pause(5).await;
             continue;
         };
         let Ok(plan) = console.plan(&release_action(&holder)).await else { continue };
-        if left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_err() {
+        if remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, decrement).is_err() {
             break;
         }
         random_pause(20).await;
@@ -64,7 +64,7 @@ async fn release_repeatedly(console: &Console, path: &str, left: &AtomicU32, end
     counts
 }
 
-async fn start_turns(peer: &Peer, kind: &str, path: &str) {
+async fn start_lock_loops(peer: &Peer, kind: &str, path: &str) {
     // From a lock that is gone before its release to one that even a slow machine catches.
     for (number, hold) in [20, 120, 600].into_iter().enumerate() {
         let name = format!("{path}#{number}");
@@ -88,10 +88,10 @@ async fn recreate_contender(client: Client, stop: Arc<AtomicBool>, directory: St
             random_pause(3).await;
             continue;
         };
-        let own = if sequential { format!("{path}{sequence}") } else { path };
+        let contender = if sequential { format!("{path}{sequence}") } else { path };
         random_pause(500).await;
         // It may have been released by force.
-        client.delete(&own, None).await.ok();
+        client.delete(&contender, None).await.ok();
         if sequential {
             client.delete(&directory, None).await.ok();
         }
@@ -111,25 +111,26 @@ async fn release_deletes_only_planned_znodes() {
         (&curator, "LeaderLatch", "/race/curator-latch"),
     ];
     for (peer, kind, path) in real {
-        start_turns(peer, kind, path).await;
+        start_lock_loops(peer, kind, path).await;
     }
     let observer = fixture.client().await;
     zookeeper::put(&observer, "/race/forged-semaphore", b"1").await;
     zookeeper::put(&observer, "/race/forged-semaphore-__lock__", b"").await;
-    let forged = [("/race/forged-lock", true), ("/race/forged-semaphore", false)];
+    let simulated = [("/race/forged-lock", true), ("/race/forged-semaphore", false)];
     let stop = Arc::new(AtomicBool::new(false));
-    let mut forgers = Vec::new();
-    for (path, sequential) in forged {
+    let mut tasks = Vec::new();
+    for (path, sequential) in simulated {
         let client = fixture.client().await;
-        forgers.push(tokio::spawn(recreate_contender(client, stop.clone(), path.to_owned(), sequential)));
+        tasks.push(tokio::spawn(recreate_contender(client, stop.clone(), path.to_owned(), sequential)));
     }
 
     let races = wait::env_count("ZOOSCOPE_RACES", 100);
-    let paths: Vec<&str> = real.iter().map(|(.., path)| *path).chain(forged.map(|(path, _)| path)).collect();
-    let left = AtomicU32::new(races);
+    let paths: Vec<&str> =
+        real.iter().map(|(.., path)| *path).chain(simulated.map(|(path, _)| path)).collect();
+    let remaining = AtomicU32::new(races);
     let end = Instant::now() + TIME_PER_RELEASE * races.max(60);
     let tallies =
-        join_all(paths.iter().map(|path| release_repeatedly(&fixture.console, path, &left, end))).await;
+        join_all(paths.iter().map(|path| release_repeatedly(&fixture.console, path, &remaining, end))).await;
     let tallies: BTreeMap<&str, Tally> = paths.iter().copied().zip(tallies).collect();
 
     // No lock is stuck afterwards.
@@ -145,8 +146,8 @@ async fn release_deletes_only_planned_znodes() {
         .await;
     }
     stop.store(true, Ordering::Relaxed);
-    for forger in forgers {
-        forger.await.expect("the task ends normally");
+    for task in tasks {
+        task.await.expect("the task ends normally");
     }
 
     let mut done: Vec<ForeignDeletion> =
@@ -161,6 +162,6 @@ async fn release_deletes_only_planned_znodes() {
         done.len() >= races as usize / 10 && refused >= races / 20,
         "releases succeed and fail: {counts:?}"
     );
-    let taken = foreign_deletions(fixture.zookeeper.directory());
-    assert_eq!(taken, done, "the transaction log matches the reported releases");
+    let logged = foreign_deletions(fixture.zookeeper.directory());
+    assert_eq!(logged, done, "the transaction log matches the reported releases");
 }

@@ -14,11 +14,11 @@ async fn unknown_lock_is_found_by_its_watches() {
     let Some(peer) = fixture.kazoo().await else { return };
     let (console, path) = (&fixture.console, "/rust/app");
     let observer = fixture.client().await;
-    for (ahead, name) in ["first", "second", "third", "fourth"].into_iter().enumerate() {
-        let peer = if ahead == 0 { &killed } else { &peer };
+    for (index, name) in ["first", "second", "third", "fourth"].into_iter().enumerate() {
+        let peer = if index == 0 { &killed } else { &peer };
         peer.create_client(name, "HandWrittenLock", path, json!({})).await;
         peer.start_acquiring(name).await;
-        zookeeper::wait_for_children(&observer, path, ahead + 1).await;
+        zookeeper::wait_for_children(&observer, path, index + 1).await;
     }
     // Listing the locks makes the console query watches.
     let lock = eventually("the lock is listed", TIMEOUT, async || {

@@ -33,11 +33,11 @@ async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {
             continue;
         }
         n += 1;
-        let at = |n: u64| format!("/load/n{}", n % 400);
+        let path = |n: u64| format!("/load/n{}", n % 400);
         let done = tokio::time::timeout(Duration::from_secs(2), async {
-            zk.create(&at(n), b"x", &PERSISTENT).await.ok();
-            zk.set_data(&at(n / 2), n.to_string().as_bytes(), None).await.ok();
-            zk.delete(&at(n + 200), None).await.ok();
+            zk.create(&path(n), b"x", &PERSISTENT).await.ok();
+            zk.set_data(&path(n / 2), n.to_string().as_bytes(), None).await.ok();
+            zk.delete(&path(n + 200), None).await.ok();
         });
         if done.await.is_err() || zk.state() == zookeeper_client::SessionState::Disconnected {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -48,11 +48,11 @@ async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {
 async fn wait_for_status(
     console: &Console,
     limit: Duration,
-    wanted: impl Fn(ClusterStatus) -> bool,
+    expected: impl Fn(ClusterStatus) -> bool,
 ) -> Option<String> {
     eventually("the mirror has the expected status", limit, async || {
         let cluster = console.cluster_info().await;
-        if wanted(cluster.info.status) { Ok(cluster.info.error) } else { Err(cluster) }
+        if expected(cluster.info.status) { Ok(cluster.info.error) } else { Err(cluster) }
     })
     .await
 }
@@ -91,7 +91,7 @@ async fn kill_under_load(fixture: &mut Fixture) {
     assert!(!fixture.console.children("/still").await.is_empty(), "the last known state is still shown");
     tokio::time::sleep(Duration::from_secs(1)).await;
     fixture.zookeeper.restart().await.unwrap();
-    let back = Instant::now();
+    let restarted_at = Instant::now();
     tokio::time::sleep(Duration::from_secs(1)).await;
     stop.store(true, Ordering::Relaxed);
     for load in loads {
@@ -100,7 +100,7 @@ async fn kill_under_load(fixture: &mut Fixture) {
     let observer = fixture.client().await;
     // `make soak` runs this test alone.
     let limit = Duration::from_secs(if wait::env_count("ZOOSCOPE_KILLS", 1) > 1 { 5 } else { 20 });
-    assert_matches_tree(&fixture.console, &observer, "/", limit.saturating_sub(back.elapsed())).await;
+    assert_matches_tree(&fixture.console, &observer, "/", limit.saturating_sub(restarted_at.elapsed())).await;
     wait_for_status(&fixture.console, limit, |status| status == ClusterStatus::Live).await;
 }
 
@@ -117,8 +117,8 @@ async fn new_session_streams_only_differences() {
     let mut stream = StreamClient::open(&console).await;
     let path = ZnodePath::parse("/kept").unwrap();
     let id = stream.subscribe(View::Children(ChildRange::first(path, 1_000))).await;
-    let shows = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
-    stream.wait_for(id, "all children", shows(500)).await;
+    let has_total = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
+    stream.wait_for(id, "all children", has_total(500)).await;
     let counts = stream.counts;
 
     proxy.cut();
@@ -131,7 +131,7 @@ async fn new_session_streams_only_differences() {
     proxy.heal();
     let after = console.wait_until_live(TIMEOUT).await;
     assert_ne!(before.info.session, after.info.session, "the session id has changed");
-    stream.wait_for(id, "the differences", shows(501)).await;
+    stream.wait_for(id, "the differences", has_total(501)).await;
     assert_eq!(stream.counts.snapshots, counts.snapshots, "no snapshot is sent again");
     let bytes = stream.counts.bytes - counts.bytes;
     assert!(bytes < 4_000, "{bytes} bytes for three changes");
@@ -162,9 +162,9 @@ async fn flapping_connection_loses_no_changes() {
 async fn unresponsive_server_makes_mirror_stale() {
     let Some(fixture) = Fixture::start().await else { return };
     fixture.zookeeper.pause().unwrap();
-    let frozen = Instant::now();
+    let paused_at = Instant::now();
     wait_for_status(&fixture.console, Duration::from_secs(15), |status| status == ClusterStatus::Stale).await;
-    let noticed = frozen.elapsed();
+    let noticed = paused_at.elapsed();
     fixture.zookeeper.resume().unwrap();
     wait_for_status(&fixture.console, Duration::from_secs(15), |status| status == ClusterStatus::Live).await;
     assert!(noticed < Duration::from_secs(6), "detected after {noticed:?}");
@@ -183,8 +183,8 @@ async fn invalid_reply_length_ends_session() {
         proxy.inject(&[&length.to_be_bytes()[..], &[0; 4_096]].concat());
         eventually("a new session is opened", TIMEOUT, async || {
             let log = console.log();
-            let reported = log.matches("which is invalid or too long").count();
-            if reported > number && proxy.connections() > sessions { Ok(()) } else { Err(log) }
+            let errors = log.matches("which is invalid or too long").count();
+            if errors > number && proxy.connections() > sessions { Ok(()) } else { Err(log) }
         })
         .await;
         console.wait_until_live(TIMEOUT).await;

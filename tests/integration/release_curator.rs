@@ -41,11 +41,11 @@ async fn released_semaphore_lease_passes_to_next() {
             assert_eq!(refused.code, code, "{path}: {}", refused.detail);
         }
         fixture.force_release(path, 0).await;
-        fixture.release_late(path, &names[0]).await;
+        fixture.release_lost_lock(path, &names[0]).await;
         let lock = matching_lock(fixture.console(), &fixture.peer, path).await.lock;
         assert_eq!(lock.held_by as usize, leases, "all leases are used");
         fixture.force_release(path, 0).await;
-        fixture.release_late(path, &names[1]).await;
+        fixture.release_lost_lock(path, &names[1]).await;
         for name in &names[2..] {
             fixture.peer.wait_for_state(name, ObjectState::Holding).await;
             fixture.peer.release(name).await.unwrap();
@@ -58,12 +58,12 @@ async fn released_election_has_second_leader() {
     let Some(fixture) = fixture().await else { return };
     for (path, kind) in [("/freed/latch", "LeaderLatch"), ("/freed/selector", "LeaderSelector")] {
         let names = fixture.queue_contenders(path, &[kind; 3], json!({})).await;
-        let asked = remedy(&fixture.verified_lock(path).await, RemedyKind::Revoke);
-        assert!(!asked.offered, "{path}: {asked:?}");
+        let revoke = remedy(&fixture.verified_lock(path).await, RemedyKind::Revoke);
+        assert!(!revoke.offered, "{path}: {revoke:?}");
         fixture.force_release(path, 0).await;
-        fixture.release_late(path, &names[0]).await;
+        fixture.release_lost_lock(path, &names[0]).await;
         fixture.force_release(path, 0).await;
-        fixture.release_late(path, &names[1]).await;
+        fixture.release_lost_lock(path, &names[1]).await;
         fixture.peer.release(&names[2]).await.unwrap();
     }
 }
@@ -125,9 +125,10 @@ async fn revocable_holder_releases_when_asked() {
     let Some(fixture) = fixture().await else { return };
     let path = "/asked/listens";
     let (lock, names) =
-        create_holder_and_waiter(fixture, path, json!({"revocable": true, "lets_go": true})).await;
-    let asked = remedy(&lock, RemedyKind::Revoke);
-    assert!(asked.offered, "{asked:?}");
+        create_holder_and_waiter(fixture, path, json!({"revocable": true, "releases_on_request": true}))
+            .await;
+    let revoke = remedy(&lock, RemedyKind::Revoke);
+    assert!(revoke.offered, "{revoke:?}");
     let stop = eventually("the client's address is known", TIMEOUT, async || {
         let stop = remedy(&fixture.console().lock(path).await.unwrap(), RemedyKind::Stop);
         if stop.client.is_some() { Ok(stop) } else { Err(stop) }
@@ -135,7 +136,7 @@ async fn revocable_holder_releases_when_asked() {
     .await;
     assert!(stop.offered && stop.client.unwrap().starts_with("127.0.0.1:"));
     assert_eq!(stop.expires, None, "it is connected");
-    let (plan, executed) = fixture.console().execute_action(&Action::Revoke(asked.target.unwrap())).await;
+    let (plan, executed) = fixture.console().execute_action(&Action::Revoke(revoke.target.unwrap())).await;
     assert_eq!(plan.warnings, [], "its watch shows that it can be revoked");
     assert_eq!(executed.gone, Some(true));
     fixture.peer.wait_for_state(&names[1], ObjectState::Holding).await;
@@ -153,15 +154,15 @@ async fn ignored_revocation_is_reported() {
     let Some(fixture) = fixture().await else { return };
     let path = "/asked/stubborn";
     let (lock, names) = create_holder_and_waiter(fixture, path, json!({"revocable": true})).await;
-    let began = Instant::now();
+    let start = Instant::now();
     let (_, executed) =
         fixture.console().execute_action(&Action::Revoke(Target::from(&lock.lock.holders[0]))).await;
     assert_eq!(executed.gone, Some(false));
-    assert!(began.elapsed() < Duration::from_secs(30));
+    assert!(start.elapsed() < Duration::from_secs(30));
     assert_eq!(fixture.library_state(&names[0]).await["revocations"], 1);
     assert_eq!(fixture.peer.report().await.get(&names[0]).unwrap().state, ObjectState::Holding);
     fixture.force_release(path, 0).await;
-    fixture.release_late(path, &names[0]).await;
+    fixture.release_lost_lock(path, &names[0]).await;
 }
 
 #[tokio::test]
@@ -169,8 +170,8 @@ async fn non_revocable_holder_is_not_asked() {
     let Some(fixture) = fixture().await else { return };
     // By default Curator writes the client's address as data.
     let (lock, _) = create_holder_and_waiter(fixture, "/asked/plain", json!({})).await;
-    let asked = remedy(&lock, RemedyKind::Revoke);
-    assert!(!asked.offered && asked.why.contains("has data"), "{asked:?}");
+    let revoke = remedy(&lock, RemedyKind::Revoke);
+    assert!(!revoke.offered && revoke.why.contains("has data"), "{revoke:?}");
     // Without data it could be asked, but it doesn't watch its znode.
     let (lock, names) = create_holder_and_waiter(fixture, "/asked/deaf", json!({"default_data": ""})).await;
     let revocation = eventually("the missing watch is known", Duration::from_secs(30), async || {

@@ -28,21 +28,21 @@ async fn released_semaphore_lease_passes_to_next() {
         fixture.peer.hold(name).await;
     }
     let observer = fixture.base.client().await;
-    for (ahead, name) in names[2..].iter().enumerate() {
+    for (index, name) in names[2..].iter().enumerate() {
         fixture.peer.start_acquiring(name).await;
-        zookeeper::wait_for_children(&observer, "/freed/semaphore-__lock__", ahead + 1).await;
+        zookeeper::wait_for_children(&observer, "/freed/semaphore-__lock__", index + 1).await;
     }
     let lock = matching_lock(fixture.console(), &fixture.peer, path).await.lock;
     let inner = fixture.console().plan(&release_action(&lock.waiters[0])).await.unwrap_err();
     assert!(inner.detail.contains("inner lock"), "{}", inner.detail);
     let old = &lock.holders[0].identity.clone().unwrap();
     fixture.force_release(path, 0).await;
-    fixture.release_late(path, old).await;
+    fixture.release_lost_lock(path, old).await;
     let lock = matching_lock(fixture.console(), &fixture.peer, path).await.lock;
     assert_eq!((lock.held_by, lock.blocked), (2, 1), "all leases are used");
     let old = &lock.holders[0].identity.clone().unwrap();
     fixture.force_release(path, 0).await;
-    fixture.release_late(path, old).await;
+    fixture.release_lost_lock(path, old).await;
     for name in names.iter().filter(|name| *name != old) {
         fixture.peer.release(name).await.unwrap();
     }
@@ -54,9 +54,9 @@ async fn released_election_has_second_leader() {
     let path = "/freed/election";
     let names = fixture.queue_contenders(path, &["Election"; 3], json!({})).await;
     fixture.force_release(path, 0).await;
-    fixture.release_late(path, &names[0]).await;
+    fixture.release_lost_lock(path, &names[0]).await;
     fixture.force_release(path, 0).await;
-    fixture.release_late(path, &names[1]).await;
+    fixture.release_lost_lock(path, &names[1]).await;
     fixture.peer.release(&names[2]).await.unwrap();
 }
 
@@ -64,7 +64,7 @@ async fn released_election_has_second_leader() {
 async fn released_lease_passes_to_next_request() {
     let Some(fixture) = fixture().await else { return };
     let peer = &fixture.peer;
-    for (path, kind, place) in [
+    for (path, kind, lock_path) in [
         ("/freed/lease", "NonBlockingLease", "/freed/lease"),
         ("/freed/leases", "MultiNonBlockingLease", "/freed/leases/0"),
     ] {
@@ -72,17 +72,17 @@ async fn released_lease_passes_to_next_request() {
         for name in &names[..2] {
             peer.start_acquiring(name).await;
         }
-        let lock = fixture.wait_for_order(place, &[&names[0]], &[]).await;
+        let lock = fixture.wait_for_order(lock_path, &[&names[0]], &[]).await;
         let (plan, _) = fixture.console().execute_action(&release_action(&lock.holders[0])).await;
         assert_eq!(clause_codes(&plan), ["old_holder_not_told", "persistent_holder", "nobody_waits"]);
-        assert_eq!(Some(plan.confirm.expected.as_str()), place.rsplit('/').next());
+        assert_eq!(Some(plan.confirm.expected.as_str()), lock_path.rsplit('/').next());
         assert_eq!(peer.report().await.get(&names[2]).unwrap().state, ObjectState::Idle);
         peer.start_acquiring(&names[2]).await;
         let report = peer.report().await;
         let holds = |name: &str| report.get(name).unwrap().holds;
         assert_eq!(holds(&names[2]), Some(true), "{path}: the next request gets the lease");
         assert_eq!(holds(&names[0]), Some(true), "{path}: the old holder does not notice");
-        fixture.wait_for_order(place, &[&names[2]], &[]).await;
+        fixture.wait_for_order(lock_path, &[&names[2]], &[]).await;
     }
 }
 
@@ -90,17 +90,17 @@ async fn released_lease_passes_to_next_request() {
 async fn orphaned_persistent_lock_is_released() {
     let Some(fixture) = fixture().await else { return };
     let (path, peer) = ("/freed/persistent", &fixture.peer);
-    for (name, ephemeral) in [("freed-persistent", false), ("freed-heir", true)] {
+    for (name, ephemeral) in [("freed-persistent", false), ("freed-waiter", true)] {
         peer.create_client(name, "Lock", path, json!({"ephemeral": ephemeral})).await;
     }
     peer.hold("freed-persistent").await;
-    peer.start_acquiring("freed-heir").await;
-    let lock = fixture.wait_for_order(path, &["freed-persistent"], &["freed-heir"]).await;
+    peer.start_acquiring("freed-waiter").await;
+    let lock = fixture.wait_for_order(path, &["freed-persistent"], &["freed-waiter"]).await;
     peer.command(json!({"do": "end", "client": "freed-persistent"})).await;
     let (plan, _) = fixture.console().execute_action(&release_action(&lock.holders[0])).await;
     assert!(clause_codes(&plan).contains(&"persistent_holder"));
-    peer.wait_for_state("freed-heir", ObjectState::Holding).await;
-    peer.release("freed-heir").await.unwrap();
+    peer.wait_for_state("freed-waiter", ObjectState::Holding).await;
+    peer.release("freed-waiter").await.unwrap();
 }
 
 #[tokio::test]
@@ -114,9 +114,9 @@ async fn orphaned_semaphore_lease_is_released() {
     killed.hold("m0").await;
     peer.hold("m1").await;
     let observer = fixture.base.client().await;
-    for (ahead, name) in ["m2", "m3", "m4"].into_iter().enumerate() {
+    for (index, name) in ["m2", "m3", "m4"].into_iter().enumerate() {
         peer.start_acquiring(name).await;
-        zookeeper::wait_for_children(&observer, "/freed/persistent-semaphore-__lock__", ahead + 1).await;
+        zookeeper::wait_for_children(&observer, "/freed/persistent-semaphore-__lock__", index + 1).await;
     }
     let lock = fixture.wait_for_order(path, &["m0", "m1"], &["m2", "m3", "m4"]).await;
     assert_eq!(
@@ -150,12 +150,12 @@ async fn orphaned_semaphore_lease_is_released() {
 async fn evict_releases_all_locks_of_session() {
     let Some(fixture) = fixture().await else { return };
     let peer = &fixture.peer;
-    peer.connect_client("hoarder").await;
+    peer.connect_client("holder").await;
     let kinds = ["Lock", "WriteLock", "Semaphore", "Election"];
     let paths = kinds.map(|kind| format!("/evicted/{kind}"));
     for (kind, path) in kinds.iter().zip(&paths) {
-        let (held, waiter) = (format!("hoarder{path}"), format!("heir{path}"));
-        peer.create("hoarder", &held, kind, path, json!({"leases": 1, "identifier": held})).await;
+        let (held, waiter) = (format!("holder{path}"), format!("waiter{path}"));
+        peer.create("holder", &held, kind, path, json!({"leases": 1, "identifier": held})).await;
         peer.hold(&held).await;
         peer.create_client(&waiter, kind, path, json!({"leases": 1})).await;
         peer.start_acquiring(&waiter).await;
@@ -164,12 +164,12 @@ async fn evict_releases_all_locks_of_session() {
     for path in &paths {
         fixture.console().wait_for_lock(path, |lock| lock.blocked == 1).await;
     }
-    let plan = fixture.evict(&paths, "hoarder/evicted/Lock").await;
+    let plan = fixture.evict(&paths, "holder/evicted/Lock").await;
     assert_eq!((plan.deleted_znodes().count(), plan.excluded.len()), (4, 0));
     assert_eq!(plan.subject.as_str(), "/evicted/Election");
     for path in &paths {
-        fixture.release_late(path, &format!("hoarder{path}")).await;
+        fixture.release_lost_lock(path, &format!("holder{path}")).await;
     }
-    let nothing = fixture.console().plan(&plan.action).await.unwrap_err();
-    assert_eq!(nothing.code, RefusalCode::NotHolder);
+    let refused = fixture.console().plan(&plan.action).await.unwrap_err();
+    assert_eq!(refused.code, RefusalCode::NotHolder);
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use harness::console::NO_ZOOKEEPER;
-use harness::idp::{AuthorizationRequest, CLIENT_SECRET, Idp, TokenSignature};
+use harness::idp::{AuthorizationRequest, CLIENT_SECRET, IdentityProvider, TokenSignature};
 use harness::reverse_proxy::{example, start_nginx};
 use harness::service::{Service, unused_port};
 use harness::tls_server::CertificateAuthority;
@@ -128,7 +128,8 @@ async fn caddy_example_works() {
 
 #[tokio::test]
 async fn oauth2_proxy_example_works() {
-    let (idp, folder, secret) = (Idp::start().await, tempfile::tempdir().unwrap(), "s".repeat(32));
+    let (idp, folder, secret) =
+        (IdentityProvider::start().await, tempfile::tempdir().unwrap(), "s".repeat(32));
     let file = write_private_file(folder.path(), "secret", &secret).display().to_string();
     let mut site =
         Site::start(&example("oauth2/zooscope.toml", &[("/etc/zooscope/proxy-secret", file)])).await;
@@ -152,7 +153,7 @@ async fn oauth2_proxy_example_works() {
 
     let page = "/zooscope/c/test/locks?q=a&sort=held";
     let response = site.send(site.get(page).header("x-forwarded-user", "ann")).await;
-    let mut request = AuthorizationRequest::read(response.headers()["location"].to_str().unwrap());
+    let mut request = AuthorizationRequest::parse(response.headers()["location"].to_str().unwrap());
     request.parameters.entry("nonce".to_owned()).or_default();
     let mut claims = idp.claims(&request, "ann", &["staff", "sre"]);
     claims["email"] = "ann@example.com".into();

@@ -42,54 +42,54 @@ enum RequiredAccess {
 
 /// The required role and a valid body of each route.
 fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Value)> {
-    use RequiredAccess::{Public, Role as Of};
+    use RequiredAccess::Public;
     let target = json!({"type": "release", "path": "/nowhere/x", "czxid": "1", "version": 0});
     let declaration =
         json!({"name": "n", "path": "/declared/*", "kind": "mutex", "members": "n-(?<sequence>\\d+)"});
     let execute = json!({"reason": "a test", "idempotency_key": "k", "confirm": "x"});
     let bulk = json!({"action": {"type": "requeue"}, "select": {"queue": "/nowhere"}});
-    let decide = json!({"digest": "x", "reason": ""});
-    let (viewer, operator, admin) = (Of(Role::Viewer), Of(Role::Operator), Of(Role::Admin));
-    let look = |path: &'static str| (("GET", path), (viewer, Value::Null));
+    let decision = json!({"digest": "x", "reason": ""});
+    let [viewer, operator, admin] = [Role::Viewer, Role::Operator, Role::Admin].map(RequiredAccess::Role);
+    let viewer_get = |path: &'static str| (("GET", path), (viewer, Value::Null));
     BTreeMap::from([
-        look("/api/v1/clusters"),
-        look("/api/v1/clusters/{cluster}/locks"),
-        look("/api/v1/clusters/{cluster}/locks/at"),
-        look("/api/v1/clusters/{cluster}/queues"),
-        look("/api/v1/clusters/{cluster}/queues/at"),
-        look("/api/v1/clusters/{cluster}/queues/items"),
-        look("/api/v1/clusters/{cluster}/deadlocks"),
-        look("/api/v1/clusters/{cluster}/sessions"),
-        look("/api/v1/clusters/{cluster}/sessions/at"),
-        look("/api/v1/clusters/{cluster}/sources"),
-        look("/api/v1/clusters/{cluster}/waits"),
-        look("/api/v1/clusters/{cluster}/findings"),
-        look("/api/v1/clusters/{cluster}/history/contention"),
-        look("/api/v1/clusters/{cluster}/incidents"),
-        look("/api/v1/clusters/{cluster}/incidents/{id}"),
-        look("/api/v1/clusters/{cluster}/node"),
-        look("/api/v1/clusters/{cluster}/node/data"),
-        look("/api/v1/clusters/{cluster}/node/values"),
-        look("/api/v1/clusters/{cluster}/children"),
-        look("/api/v1/clusters/{cluster}/export"),
-        look("/api/v1/clusters/{cluster}/search"),
-        look("/api/v1/clusters/{cluster}/events"),
-        look("/api/v1/clusters/{cluster}/history"),
-        look("/api/v1/clusters/{cluster}/history/step"),
-        look("/api/v1/clusters/{cluster}/history/lock"),
-        look("/api/v1/clusters/{cluster}/stream"),
-        look("/api/v1/clusters/{cluster}/may"),
-        look("/api/v1/clusters/{cluster}/bulk"),
-        look("/api/v1/clusters/{cluster}/bulk/{digest}"),
-        look("/api/v1/recipes"),
-        look("/api/v1/audit"),
-        look("/api/v1/audit/export"),
-        look("/api/v1/audit/{id}"),
-        look("/api/v1/session"),
-        look("/api/v1/approvals"),
-        look("/api/v1/sign-ins"),
-        look("/api/v1/openapi.json"),
-        look("/metrics"),
+        viewer_get("/api/v1/clusters"),
+        viewer_get("/api/v1/clusters/{cluster}/locks"),
+        viewer_get("/api/v1/clusters/{cluster}/locks/at"),
+        viewer_get("/api/v1/clusters/{cluster}/queues"),
+        viewer_get("/api/v1/clusters/{cluster}/queues/at"),
+        viewer_get("/api/v1/clusters/{cluster}/queues/items"),
+        viewer_get("/api/v1/clusters/{cluster}/deadlocks"),
+        viewer_get("/api/v1/clusters/{cluster}/sessions"),
+        viewer_get("/api/v1/clusters/{cluster}/sessions/at"),
+        viewer_get("/api/v1/clusters/{cluster}/sources"),
+        viewer_get("/api/v1/clusters/{cluster}/waits"),
+        viewer_get("/api/v1/clusters/{cluster}/findings"),
+        viewer_get("/api/v1/clusters/{cluster}/history/contention"),
+        viewer_get("/api/v1/clusters/{cluster}/incidents"),
+        viewer_get("/api/v1/clusters/{cluster}/incidents/{id}"),
+        viewer_get("/api/v1/clusters/{cluster}/node"),
+        viewer_get("/api/v1/clusters/{cluster}/node/data"),
+        viewer_get("/api/v1/clusters/{cluster}/node/values"),
+        viewer_get("/api/v1/clusters/{cluster}/children"),
+        viewer_get("/api/v1/clusters/{cluster}/export"),
+        viewer_get("/api/v1/clusters/{cluster}/search"),
+        viewer_get("/api/v1/clusters/{cluster}/events"),
+        viewer_get("/api/v1/clusters/{cluster}/history"),
+        viewer_get("/api/v1/clusters/{cluster}/history/step"),
+        viewer_get("/api/v1/clusters/{cluster}/history/lock"),
+        viewer_get("/api/v1/clusters/{cluster}/stream"),
+        viewer_get("/api/v1/clusters/{cluster}/may"),
+        viewer_get("/api/v1/clusters/{cluster}/bulk"),
+        viewer_get("/api/v1/clusters/{cluster}/bulk/{digest}"),
+        viewer_get("/api/v1/recipes"),
+        viewer_get("/api/v1/audit"),
+        viewer_get("/api/v1/audit/export"),
+        viewer_get("/api/v1/audit/{id}"),
+        viewer_get("/api/v1/session"),
+        viewer_get("/api/v1/approvals"),
+        viewer_get("/api/v1/sign-ins"),
+        viewer_get("/api/v1/openapi.json"),
+        viewer_get("/metrics"),
         (("POST", "/api/v1/clusters/{cluster}/plans"), (operator, target)),
         // An unknown plan is reported before missing permissions.
         (("POST", "/api/v1/clusters/{cluster}/plans/{digest}/execute"), (viewer, execute.clone())),
@@ -102,8 +102,8 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
         (("PUT", "/api/v1/recipes/{name}"), (admin, declaration)),
         (("DELETE", "/api/v1/recipes/{name}"), (admin, Value::Null)),
         (("POST", "/api/v1/freeze"), (operator, json!({"on": true, "reason": "a test"}))),
-        (("POST", "/api/v1/approvals/{id}/approve"), (admin, decide.clone())),
-        (("POST", "/api/v1/approvals/{id}/reject"), (admin, decide)),
+        (("POST", "/api/v1/approvals/{id}/approve"), (admin, decision.clone())),
+        (("POST", "/api/v1/approvals/{id}/reject"), (admin, decision)),
         (("POST", "/api/v1/session/step-up"), (viewer, json!({"password": "wrong password"}))),
         (("POST", "/api/v1/sign-ins/end-others"), (viewer, json!({}))),
         (("POST", "/api/v1/sign-ins/{id}/end"), (viewer, json!({}))),
@@ -155,10 +155,10 @@ async fn routes_enforce_roles() {
         routes.iter().map(|(method, path)| (method.as_str(), path.as_str())).collect();
     let in_table: BTreeSet<_> = table.keys().copied().collect();
     assert_eq!(in_router, in_table, "the table lists all routes");
-    let nobody = console.with_headers(&[]);
+    let anonymous = console.with_headers(&[]);
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
-    let everybody = [
-        (RequiredAccess::Public, &nobody),
+    let callers = [
+        (RequiredAccess::Public, &anonymous),
         (RequiredAccess::Role(Role::Viewer), &vic),
         (RequiredAccess::Role(Role::Operator), &ann),
         (RequiredAccess::Role(Role::Admin), &bob),
@@ -167,7 +167,7 @@ async fn routes_enforce_roles() {
         if *path == "/api/v1/logout" {
             continue;
         }
-        for (role, user) in everybody {
+        for (role, user) in callers {
             let (status, code) = request(user, method, path, body).await;
             let is_protected = matches!(
                 (role, status, code),
@@ -185,7 +185,7 @@ async fn routes_enforce_roles() {
         assert_eq!(status, 405, "PATCH {path}");
     }
     // Anonymous callers cannot find out which URLs exist.
-    let (status, code) = request(&nobody, "GET", "/api/v1/no/such/address", &Value::Null).await;
+    let (status, code) = request(&anonymous, "GET", "/api/v1/no/such/address", &Value::Null).await;
     assert_eq!((status, code), (401, Some(RefusalCode::NotSignedIn)));
     let (status, code) = request(&bob, "GET", "/api/v1/no/such/address", &Value::Null).await;
     assert_eq!((status, code), (404, Some(RefusalCode::NotFound)));
@@ -201,17 +201,17 @@ async fn get_requests_change_nothing() {
     let audit: Value = bob.get_json("/audit?limit=1000").await;
     // Exports of znodes are in the audit log.
     for (method, path) in routes().into_iter().filter(|(_, path)| !path.ends_with("{cluster}/export")) {
-        for looks in ["GET", "HEAD"] {
-            let (status, _) = request(&bob, looks, &path, &Value::Null).await;
+        for read_method in ["GET", "HEAD"] {
+            let (status, _) = request(&bob, read_method, &path, &Value::Null).await;
             let expected = if method == "GET" {
                 status != 405
             } else {
                 // These support GET too.
-                let both =
+                let supports_get =
                     ["/api/v1/recipes", "/api/v1/login"].contains(&path.as_str()) || path.ends_with("/bulk");
-                status == 405 || both
+                status == 405 || supports_get
             };
-            assert!(expected && status != 500, "{looks} {path}: {status}");
+            assert!(expected && status != 500, "{read_method} {path}: {status}");
         }
     }
     assert_eq!(zookeeper::walk(&client, "/").await, before);
@@ -222,8 +222,8 @@ async fn get_requests_change_nothing() {
 /// Tries all changes, with real znodes and digests.
 async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expected: RefusalCode) {
     let console = &fixture.console;
-    let all = console.wait_for_items("/off/queue", 3).await;
-    let target = serde_json::to_value(Target::from(&all[0])).unwrap();
+    let items = console.wait_for_items("/off/queue", 3).await;
+    let target = serde_json::to_value(Target::from(&items[0])).unwrap();
     for kind in [
         "release",
         "revoke",
@@ -261,7 +261,7 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
     }
     for ((method, path), (_, body)) in access_table() {
         // These don't change ZooKeeper.
-        if method == "GET" || ["freeze", "log", "sign-ins"].iter().any(|own| path.contains(own)) {
+        if method == "GET" || ["freeze", "log", "sign-ins"].iter().any(|word| path.contains(word)) {
             continue;
         }
         let request = console.root_request(method, &example_url(path));
@@ -276,8 +276,8 @@ async fn frozen_or_read_only_console_writes_nothing() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let client = fixture.client().await;
     create_items(&client, "/off/queue", "item", 3).await;
-    let all = fixture.console.wait_for_items("/off/queue", 3).await;
-    let action = dead_letter_action(&all[0]);
+    let items = fixture.console.wait_for_items("/off/queue", 3).await;
+    let action = dead_letter_action(&items[0]);
     let plan = fixture.console.plan(&action).await.unwrap();
     let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/off/queue"}});
     let bulk: Value = fixture.console.post("/clusters/test/bulk", &bulk).await.json();
@@ -287,8 +287,8 @@ async fn frozen_or_read_only_console_writes_nothing() {
     let tree = zookeeper::walk(&client, "/").await;
 
     // Existing plans are refused too.
-    let on = json!({"on": true, "reason": "a test"});
-    assert_eq!(fixture.console.post("/freeze", &on).await.status, 200);
+    let freeze = json!({"on": true, "reason": "a test"});
+    assert_eq!(fixture.console.post("/freeze", &freeze).await.status, 200);
     assert_changes_are_refused(&fixture, &digests, RefusalCode::Frozen).await;
     let unfreeze = json!({"on": false, "reason": "a test"});
     assert_eq!(fixture.console.post("/freeze", &unfreeze).await.status, 200);

@@ -7,18 +7,18 @@ use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
 use harness::scale::{caches, latency, many_browsers, memory, rescan, scan, scan_impact, write_rate};
 use harness::{Fixture, eventually};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
 
-async fn start_seeded_zookeeper(directories: usize, znodes_each: usize) -> Option<SeededZooKeeper> {
-    or_skip(SeededZooKeeper::start(TreeSize { directories, znodes_each, bytes_each: 64 }, 512).await)
+async fn start_seeded_zookeeper(directories: usize, znodes_per_directory: usize) -> Option<SeededZooKeeper> {
+    or_skip(SeededZooKeeper::start(TreeSize { directories, znodes_per_directory, data_bytes: 64 }, 512).await)
 }
 
 #[tokio::test]
 async fn rescan_streams_only_differences() {
     let Some(seeded) = start_seeded_zookeeper(20, 300).await else { return };
-    let rescanned = rescan::measure(&seeded, LIMIT).await;
+    let rescanned = rescan::measure(&seeded, SCAN_TIMEOUT).await;
     assert_eq!(rescanned.reported_differences, Some(rescan::EXPECTED_DIFFERENCES), "{rescanned:?}");
-    let frames = |frames: &[usize], wanted: usize| frames.iter().all(|frames| *frames == wanted);
+    let frames = |frames: &[usize], expected: usize| frames.iter().all(|frames| *frames == expected);
     assert!(frames(&rescanned.changed_frames, 1), "one frame for each changed view: {rescanned:?}");
     assert!(frames(&rescanned.unchanged_frames, 0), "no frame for other views: {rescanned:?}");
 }
@@ -28,12 +28,12 @@ async fn memory_is_freed_when_tree_shrinks() {
     let Some(seeded) = start_seeded_zookeeper(60, 2_500).await else { return };
     let console = seeded.console(Budget::Default).await;
     let Some(empty) = console.resident_kib() else { return };
-    console.wait_until_live(LIMIT).await;
-    let full = memory::wait_until_stable(&console, LIMIT).await.unwrap_or_default() / 1_024;
+    console.wait_until_live(SCAN_TIMEOUT).await;
+    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT).await.unwrap_or_default() / 1_024;
     seeded.delete_all_but(10).await;
     // Includes the directories, their parent, the root and ZooKeeper's own znodes.
-    memory::wait_for_znodes(&console, 60 * 10 + 60 + 1 + 4, LIMIT).await;
-    eventually("half of the memory is freed", LIMIT, async || {
+    memory::wait_for_znodes(&console, 60 * 10 + 60 + 1 + 4, SCAN_TIMEOUT).await;
+    eventually("half of the memory is freed", SCAN_TIMEOUT, async || {
         let now = console.resident_kib().unwrap_or_default();
         if now <= full - full.saturating_sub(empty) / 2 { Ok(()) } else { Err((empty, full, now)) }
     })
@@ -43,48 +43,60 @@ async fn memory_is_freed_when_tree_shrinks() {
 #[tokio::test]
 async fn change_reaches_stream_soon_after_watch() {
     let Some(fixture) = Fixture::start().await else { return };
-    let every = Duration::from_millis(10);
-    let found = latency::measure(&fixture.zookeeper.connect(), &fixture.console, 200, every).await;
-    assert_eq!((found.frame.count(), found.watch.count()), (200, 200));
+    let period = Duration::from_millis(10);
+    let result = latency::measure(&fixture.zookeeper.connect(), &fixture.console, 200, period).await;
+    assert_eq!((result.frame.count(), result.watch.count()), (200, 200));
     // Waiting for the next heartbeat would take 500 ms.
-    assert!(found.frame.percentile(50.0) < Duration::from_millis(250), "{:?}", found.frame.percentile(50.0));
+    assert!(
+        result.frame.percentile(50.0) < Duration::from_millis(250),
+        "{:?}",
+        result.frame.percentile(50.0)
+    );
 }
 
 #[tokio::test]
 async fn mirror_follows_maximum_write_rate() {
     let Some(fixture) = Fixture::start().await else { return };
-    let found =
+    let result =
         write_rate::measure(&fixture.zookeeper.connect(), &fixture.console, Duration::from_secs(6)).await;
-    assert!(found.per_second > 100.0, "{found:?}");
-    assert!(found.lag.percentile(50.0) < Duration::from_secs(2), "{:?}", found.lag.percentile(50.0));
+    assert!(result.per_second > 100.0, "{result:?}");
+    assert!(result.lag.percentile(50.0) < Duration::from_secs(2), "{:?}", result.lag.percentile(50.0));
 }
 
 #[tokio::test]
 async fn stalled_browser_does_not_slow_others() {
     let Some(fixture) = Fixture::start().await else { return };
     let span = Duration::from_secs(6);
-    let found = many_browsers::measure(&fixture.zookeeper.connect(), &fixture.console, 60, 300, span).await;
-    assert!(found.converged_after.is_some(), "{} of 60 are correct: {found:?}", found.correct_browsers);
-    assert!(found.lag.count() > 0);
-    assert!(found.lag.percentile(50.0) < Duration::from_secs(2), "{:?}", found.lag.percentile(50.0));
+    let result = many_browsers::measure(&fixture.zookeeper.connect(), &fixture.console, 60, 300, span).await;
+    assert!(result.converged_after.is_some(), "{} of 60 are correct: {result:?}", result.correct_browsers);
+    assert!(result.lag.count() > 0);
+    assert!(result.lag.percentile(50.0) < Duration::from_secs(2), "{:?}", result.lag.percentile(50.0));
 }
 
 #[tokio::test]
 async fn idle_server_is_read_faster_than_configured() {
     let Some(seeded) = start_seeded_zookeeper(20, 1_000).await else { return };
     // At the configured rate this takes 30 s.
-    let scanned = scan::measure(&seeded, Budget::Low, LIMIT).await;
+    let scanned = scan::measure(&seeded, Budget::Low, SCAN_TIMEOUT).await;
     assert!(scanned.scan_duration < Duration::from_secs(15), "{:?}", scanned.scan_duration);
 }
 
 #[tokio::test]
 async fn scan_does_not_block_other_clients() {
     let Some(seeded) = start_seeded_zookeeper(20, 1_000).await else { return };
-    let found = scan_impact::measure(&seeded, Duration::from_secs(2)).await;
-    let (alone, beside) = (found.without_console.writes, found.during_scan.writes);
-    assert!(beside.count() > 20 && alone.count() > 20, "{} {}", beside.count(), alone.count());
-    let (alone, beside) = (alone.percentile(50.0), beside.percentile(50.0));
-    assert!(beside < alone * 10 + Duration::from_millis(50), "{beside:?} during a scan, {alone:?} without");
+    let result = scan_impact::measure(&seeded, Duration::from_secs(2)).await;
+    let (baseline, during_scan) = (result.without_console.writes, result.during_scan.writes);
+    assert!(
+        during_scan.count() > 20 && baseline.count() > 20,
+        "{} {}",
+        during_scan.count(),
+        baseline.count()
+    );
+    let (baseline, during_scan) = (baseline.percentile(50.0), during_scan.percentile(50.0));
+    assert!(
+        during_scan < baseline * 10 + Duration::from_millis(50),
+        "{during_scan:?} during a scan, {baseline:?} without"
+    );
 }
 
 #[tokio::test]
@@ -94,7 +106,7 @@ async fn library_caches_match_mirror() {
     let Some(curator) = or_skip(caches::time_curator_cache(&connect, ROOT).await) else { return };
     let Some(kazoo) = or_skip(caches::time_kazoo_cache(&connect, ROOT).await) else { return };
     assert_eq!((curator.znodes, kazoo.znodes), (1_006, 1_006));
-    let scanned = scan::measure(&seeded, Budget::Default, LIMIT).await;
+    let scanned = scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await;
     assert!(scanned.scan_duration < scanned.since_start, "{scanned:?}");
-    memory::wait_for_znodes(&scanned.console, 1_006 + 4, LIMIT).await;
+    memory::wait_for_znodes(&scanned.console, 1_006 + 4, SCAN_TIMEOUT).await;
 }

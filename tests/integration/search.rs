@@ -12,7 +12,7 @@ use crate::auth::start_with_users;
 const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n\
                      [[mask]]\npath = '/masked/**'\nunless = 'operator'\n";
 
-fn address(query: &str) -> String {
+fn search_url(query: &str) -> String {
     format!("/clusters/{CLUSTER}/search?q={}", encode_query(query))
 }
 
@@ -29,7 +29,7 @@ async fn znodes_are_found_by_name_and_data() {
     let long = [&[b'x'; 5_000][..], b"max_batch"].concat();
     zookeeper::put(&client, "/config/long", &long).await;
     console.wait_for_znode("/config/long").await;
-    let search = async |query: &str| console.get_json::<SearchPage>(&address(query)).await;
+    let search = async |query: &str| console.get_json::<SearchPage>(&search_url(query)).await;
 
     let found = search("MAX_BATCH").await;
     assert_eq!(paths(&found), ["/config/billing", "/config/max_batch-docs"]);
@@ -45,12 +45,12 @@ async fn znodes_are_found_by_name_and_data() {
     }
 
     // The cursor may be deleted between two pages.
-    let first = console.get_json::<SearchPage>(&format!("{}&limit=1", address("max_batch"))).await;
+    let first = console.get_json::<SearchPage>(&format!("{}&limit=1", search_url("max_batch"))).await;
     assert_eq!(paths(&first), ["/config/billing"]);
     let next = first.next.unwrap();
     client.delete(next.as_str(), None).await.unwrap();
-    console.wait_for_json(&address("name:billing"), |page: &SearchPage| page.items.is_empty()).await;
-    let after = format!("{}&after={}", address("max_batch"), encode_query(next.as_str()));
+    console.wait_for_json(&search_url("name:billing"), |page: &SearchPage| page.items.is_empty()).await;
+    let after = format!("{}&after={}", search_url("max_batch"), encode_query(next.as_str()));
     assert_eq!(paths(&console.get_json(&after).await), ["/config/max_batch-docs"]);
 }
 
@@ -62,15 +62,15 @@ async fn search_reveals_no_hidden_or_masked_znode() {
         zookeeper::put(&client, path, b"canary").await;
     }
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
-    ann.wait_for_json(&address("canary"), |found: &SearchPage| found.items.len() == 3).await;
+    ann.wait_for_json(&search_url("canary"), |found: &SearchPage| found.items.len() == 3).await;
     for query in ["canary", "data:/^c/", "name:a size:6 data:/./"] {
-        assert_eq!(paths(&vic.get_json(&address(query)).await), ["/open/a"], "{query}");
+        assert_eq!(paths(&vic.get_json(&search_url(query)).await), ["/open/a"], "{query}");
     }
-    let names: SearchPage = vic.get_json(&address("name:a size:6")).await;
+    let names: SearchPage = vic.get_json(&search_url("name:a size:6")).await;
     assert_eq!(paths(&names), ["/masked/a", "/open/a"], "its name is visible");
-    let total = async |user: &ApiClient| user.get_json::<SearchPage>(&address("x")).await.total;
+    let total = async |user: &ApiClient| user.get_json::<SearchPage>(&search_url("x")).await.total;
     assert_eq!(total(&vic).await + 2, total(&ann).await);
-    let after = format!("{}&after=/hidden/a", address("canary"));
+    let after = format!("{}&after=/hidden/a", search_url("canary"));
     assert_eq!(paths(&vic.get_json(&after).await), ["/open/a"]);
 }
 
@@ -79,7 +79,7 @@ async fn search_all_data(user: &ApiClient) -> SearchPage {
     let mut all = SearchPage::default();
     loop {
         let after = all.next.take().map(|next| format!("&after={}", encode_query(next.as_str())));
-        let page = format!("{}&all_data=true{}", address("canary"), after.unwrap_or_default());
+        let page = format!("{}&all_data=true{}", search_url("canary"), after.unwrap_or_default());
         let page: SearchPage = user.get_json(&page).await;
         all.items.extend(page.items);
         all.truncated += page.truncated;
@@ -101,7 +101,7 @@ async fn large_data_is_searched_on_request() {
     }
     zookeeper::put(&client, "/open/b", &filler).await;
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
-    ann.wait_for_json(&address("canary"), |found: &SearchPage| {
+    ann.wait_for_json(&search_url("canary"), |found: &SearchPage| {
         (found.truncated, found.items.len()) == (4, 0)
     })
     .await;
@@ -125,16 +125,16 @@ async fn search_is_limited() {
         ("path:app", "must start with '/'"),
         (&"a".repeat(1_025), "1024 bytes"),
     ] {
-        let problem = vic.get(&address(query)).await.problem();
+        let problem = vic.get(&search_url(query)).await.problem();
         assert_eq!(problem.code, RefusalCode::BadRequest, "{query}: {}", problem.detail);
         assert!(problem.detail.contains(reason), "{query}: {}", problem.detail);
     }
 
     // Unicode word boundaries are slow on letters that are not ASCII.
-    let slow = address(r"/[é-ü]{40}\b[0-9a-z]/");
+    let slow = search_url(r"/[é-ü]{40}\b[0-9a-z]/");
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/slow", "n", 10_000, "é".repeat(300).as_bytes()).await;
-    vic.wait_for_json(&address("name:n009999"), |found: &SearchPage| found.items.len() == 1).await;
+    vic.wait_for_json(&search_url("name:n009999"), |found: &SearchPage| found.items.len() == 1).await;
     let page: SearchPage = vic.get_json(&slow).await;
     assert!(page.next.is_some() && page.searched < page.total, "it ends after 250 ms: {page:?}");
     let replies = join_all((0..6).map(|_| vic.get(&slow))).await;

@@ -16,41 +16,41 @@ async fn secrets_never_leak_even_after_panic() {
     let Some(mut fixture) = start_with_users(&token_config(token)).await else { return };
     let client = fixture.client().await;
     create_items(&client, "/canaries/queue", "item", 4).await;
-    let mut answers = Vec::new();
+    let mut replies = Vec::new();
     let mut cookies = Vec::new();
     let console = &fixture.console;
     // Users type secrets into the wrong field.
-    answers.push(console.try_sign_in("typed-canary-as-name", "x").await.unwrap_err().text);
-    answers.push(console.try_sign_in("bob", "typed-canary-as-password").await.unwrap_err().text);
+    replies.push(console.try_sign_in("typed-canary-as-name", "x").await.unwrap_err().text);
+    replies.push(console.try_sign_in("bob", "typed-canary-as-password").await.unwrap_err().text);
     let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
     cookies.push(session_cookie(&reply).unwrap().split_once('=').unwrap().1.to_owned());
-    answers.push(reply.text);
+    replies.push(reply.text);
     let ci = console.with_headers(&[("authorization", &format!("Bearer {token}"))]);
-    answers.push(ci.get("/session").await.text);
+    replies.push(ci.get("/session").await.text);
     let wrong = console.with_headers(&[("authorization", "Bearer wrong-canary-token")]);
-    answers.push(wrong.get("/session").await.text);
+    replies.push(wrong.get("/session").await.text);
     let stale = console.with_cookie("zooscope=stale-canary-cookie");
-    answers.push(stale.get("/session").await.text);
-    answers.push(bob.post("/session/step-up", &json!({"password": "step-canary-password"})).await.text);
+    replies.push(stale.get("/session").await.text);
+    replies.push(bob.post("/session/step-up", &json!({"password": "step-canary-password"})).await.text);
     let items = bob.wait_for_items("/canaries/queue", 4).await;
     for (number, point) in ["reviewed", "intent", "prepared"].into_iter().enumerate() {
         let plan = bob.plan(&dead_letter_action(&items[number])).await.unwrap();
         console.arm_panic_failpoint(point);
         let reply = bob.post_confirmation(&plan, &format!("p-{number}")).await;
         assert_eq!(reply.status, 500, "{point}: {}", reply.text);
-        answers.push(reply.text);
+        replies.push(reply.text);
     }
     let log = console.log();
     assert_eq!(log.matches("an execution failed unexpectedly").count(), 3, "{log}");
     let plan = bob.plan(&dead_letter_action(&items[3])).await.unwrap();
     let done = bob.post_confirmation(&plan, "p-9").await;
     assert_eq!(done.status, 200, "actions still work: {}", done.text);
-    for address in
+    for url in
         ["/clusters", "/audit?limit=1000", "/session", "/clusters/test/events", "/audit/export?format=csv"]
     {
-        answers.push(bob.get(address).await.text);
+        replies.push(bob.get(url).await.text);
     }
-    answers.push(bob.metrics().await);
+    replies.push(bob.metrics().await);
     let phc = fixture.console.read_config();
     let phc = phc
         .lines()
@@ -87,7 +87,7 @@ async fn secrets_never_leak_even_after_panic() {
         places.iter().any(|(name, text)| name == "audit.db" && !text.is_empty()),
         "the audit log was searched"
     );
-    places.extend(answers.into_iter().enumerate().map(|(number, text)| (format!("answer {number}"), text)));
+    places.extend(replies.into_iter().enumerate().map(|(number, text)| (format!("answer {number}"), text)));
     for (place, text) in &places {
         for secret in &secrets {
             assert!(!text.contains(secret.as_str()), "{place} contains {secret}");
@@ -119,8 +119,8 @@ async fn restart_keeps_sign_in_throttle() {
     assert_eq!(console.try_sign_in("ann", PASSWORD).await.unwrap_err().status, 429);
     let file = console.data_dir().join("throttle.json");
     eventually("the throttle is saved", TIMEOUT, async || {
-        let kept = std::fs::read_to_string(&file).unwrap_or_default();
-        if kept.contains("[\"ann\",7,") { Ok(()) } else { Err(kept) }
+        let saved = std::fs::read_to_string(&file).unwrap_or_default();
+        if saved.contains("[\"ann\",7,") { Ok(()) } else { Err(saved) }
     })
     .await;
     console.restart().await;

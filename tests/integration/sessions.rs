@@ -35,10 +35,10 @@ async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
     for command in ["connections", "dump"] {
         let address = format!("{base}/{command}");
         eventually("the AdminServer answers promptly", Duration::from_secs(60), async || {
-            let asked = Instant::now();
-            let answer = HTTP.get(&address).send().await.map_err(|error| error.to_string())?.status();
-            let prompt = answer.is_success() && asked.elapsed() < Duration::from_secs(1);
-            if prompt { Ok(()) } else { Err(format!("{answer} after {:?}", asked.elapsed())) }
+            let start = Instant::now();
+            let reply = HTTP.get(&address).send().await.map_err(|error| error.to_string())?.status();
+            let is_fast = reply.is_success() && start.elapsed() < Duration::from_secs(1);
+            if is_fast { Ok(()) } else { Err(format!("{reply} after {:?}", start.elapsed())) }
         })
         .await;
     }
@@ -68,55 +68,56 @@ async fn socket_addresses(peer: &Peer, client: &str) -> (String, String) {
     (address(&reported["own"]), address(&reported["server"]))
 }
 
-async fn create_holder(peer: &Peer, client: &str, path: &str, life: Duration) -> String {
-    let answer = peer.command(json!({"do": "client", "client": client, "timeout": life.as_secs_f64()})).await;
+async fn create_holder(peer: &Peer, client: &str, path: &str, timeout: Duration) -> String {
+    let reply =
+        peer.command(json!({"do": "client", "client": client, "timeout": timeout.as_secs_f64()})).await;
     peer.create(client, client, "Lock", path, json!({})).await;
     peer.hold(client).await;
-    answer["session"].as_str().unwrap().to_owned()
+    reply["session"].as_str().unwrap().to_owned()
 }
 
-async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooKeeper, by: SourceKind) {
+async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooKeeper, kind: SourceKind) {
     let Some(peer) = Peer::kazoo(&zookeeper.connect()).await else { return };
     let path = format!("/who-{}", zookeeper.port());
     let id = create_holder(&peer, "worker", &path, Duration::from_secs(4)).await;
-    let (own, server) = socket_addresses(&peer, "worker").await;
+    let (client_address, server) = socket_addresses(&peer, "worker").await;
     // Client address, expiry and znodes come from different sources.
-    let reported = eventually("client, expiry and znode are known", TIMEOUT, async || {
-        let reported = get_session(console, &id).await;
-        let complete = |reported: &ClientSessionDetail| {
-            let ClientSessionBody { client_info: client, expires_in_ms, ephemerals, .. } = &reported.session;
-            let answered = reported.sources.iter().all(|source| source.problem.is_none());
+    let detail = eventually("client, expiry and znode are known", TIMEOUT, async || {
+        let detail = get_session(console, &id).await;
+        let complete = |detail: &ClientSessionDetail| {
+            let ClientSessionBody { client_info: client, expires_in_ms, ephemerals, .. } = &detail.session;
+            let answered = detail.sources.iter().all(|source| source.problem.is_none());
             client.client.is_some() && expires_in_ms.is_some() && *ephemerals == 1 && answered
         };
-        match reported {
-            Some(reported) if complete(&reported) => Ok(reported),
-            reported => Err(reported),
+        match detail {
+            Some(detail) if complete(&detail) => Ok(detail),
+            detail => Err(detail),
         }
     })
     .await;
-    let ClientSessionBody { client_info: client, expires_in_ms, .. } = &reported.session;
-    assert_eq!(client.client.as_deref(), Some(own.as_str()));
+    let ClientSessionBody { client_info: client, expires_in_ms, .. } = &detail.session;
+    assert_eq!(client.client.as_deref(), Some(client_address.as_str()));
     assert_eq!(client.server.as_deref(), Some(server.as_str()));
     assert_eq!((client.timeout_ms, client.connected), (Some(4_000), Some(true)));
     assert!(client.last_operation.is_some(), "{client:?}");
     // The client pings every 1.3 s, and a tick takes 0.5 s.
-    let left = expires_in_ms.expect("a standalone server reports the expiry");
-    assert!(left <= 5_000, "{left}");
-    assert_eq!(reported.sources.len(), 1);
-    assert_eq!((reported.sources[0].by, &reported.sources[0].problem), (by, &None));
-    assert_eq!(reported.sources[0].server, zookeeper.connect());
-    assert_eq!(reported.ephemerals.len(), 1, "{reported:?}");
+    let remaining = expires_in_ms.expect("a standalone server reports the expiry");
+    assert!(remaining <= 5_000, "{remaining}");
+    assert_eq!(detail.sources.len(), 1);
+    assert_eq!((detail.sources[0].by, &detail.sources[0].problem), (kind, &None));
+    assert_eq!(detail.sources[0].server, zookeeper.connect());
+    assert_eq!(detail.ephemerals.len(), 1, "{detail:?}");
     let listed = get_sessions(console).await;
     assert!(listed.iter().any(|listed| listed.session.to_string() == id), "{listed:?}");
     let lock = console.lock(&path).await.expect("the lock");
-    assert_eq!(lock.lock.holders[0].client.as_deref(), Some(own.as_str()));
+    assert_eq!(lock.lock.holders[0].client.as_deref(), Some(client_address.as_str()));
     assert!(lock.because.is_some_and(|because| because.len() > 20));
 }
 
 #[tokio::test]
 async fn four_letter_words_report_client_address() {
     let Some(zookeeper) = zookeeper::start(options()).await else { return };
-    assert_words_match_socket(&zookeeper).await;
+    assert_four_letter_words_match_socket(&zookeeper).await;
 }
 
 #[tokio::test]
@@ -137,10 +138,10 @@ async fn assert_sources_match_socket(options: Options) {
     let by_admin = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     assert_client_matches_socket(&by_admin, &zookeeper, SourceKind::AdminServer).await;
     drop(by_admin);
-    assert_words_match_socket(&zookeeper).await;
+    assert_four_letter_words_match_socket(&zookeeper).await;
 }
 
-async fn assert_words_match_socket(zookeeper: &PrivateZooKeeper) {
+async fn assert_four_letter_words_match_socket(zookeeper: &PrivateZooKeeper) {
     let console = start_console(&zookeeper.connect(), "off").await;
     assert_client_matches_socket(&console, zookeeper, SourceKind::FourLetterWords).await;
 }
@@ -178,9 +179,9 @@ async fn lost_client_expires_when_predicted() {
     paused.pause();
     drop(killed);
     // The dead client's connection is closed, the suspended one's is open. Both sessions continue.
-    let (mut expires, mut left) = (None, u64::MAX);
+    let (mut expires, mut remaining) = (None, u64::MAX);
     let limit = Instant::now() + 3 * SESSION_LIFETIME;
-    let gone = loop {
+    let ended_at = loop {
         assert!(Instant::now() < limit, "the session did not end; last: {expires:?}");
         match get_session(&console, &dead).await {
             Some(reported) if reported.session.ephemerals == 0 => break zooscope::clock::now(),
@@ -188,8 +189,8 @@ async fn lost_client_expires_when_predicted() {
                 assert_eq!(reported.session.client_info.client, None);
                 let now = reported.session.expires_in_ms.expect("the expiry is known");
                 // Each reply of the server corrects the prediction a little.
-                assert!(now <= left.saturating_add(2_000), "{left} ms, then {now} ms");
-                left = now;
+                assert!(now <= remaining.saturating_add(2_000), "{remaining} ms, then {now} ms");
+                remaining = now;
                 expires = reported.session.client_info.expires;
                 if let Some(stopped) = get_session(&console, &stopped).await {
                     let connected = stopped.session.client_info.connected;
@@ -202,8 +203,8 @@ async fn lost_client_expires_when_predicted() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     let expires = expires.expect("the expiry was known before the session ended");
-    let difference = gone.0 - expires.0;
-    assert!((-2_000..=5_000).contains(&difference), "predicted {expires}, ended {gone}");
+    let difference = ended_at.0 - expires.0;
+    assert!((-2_000..=5_000).contains(&difference), "predicted {expires}, ended {ended_at}");
     paused.resume();
 }
 
@@ -214,15 +215,15 @@ async fn disabled_commands_are_explained() {
     let Some(peer) = Peer::kazoo(&zookeeper.connect()).await else { return };
     let console = start_console(&zookeeper.connect(), "off").await;
     let id = create_holder(&peer, "worker", "/quiet", Duration::from_secs(4)).await;
-    let (reported, problem) = eventually("an explanation is shown", TIMEOUT, async || {
-        let reported = get_session(&console, &id).await.ok_or("no session")?;
-        let problem = reported.sources.first().and_then(|source| source.problem.clone());
+    let (detail, problem) = eventually("an explanation is shown", TIMEOUT, async || {
+        let detail = get_session(&console, &id).await.ok_or("no session")?;
+        let problem = detail.sources.first().and_then(|source| source.problem.clone());
         let problem = problem.filter(|problem| problem.contains("cons")).ok_or("nothing")?;
-        Ok::<_, &str>((reported, problem))
+        Ok::<_, &str>((detail, problem))
     })
     .await;
-    assert_eq!(reported.session.client_info, zooscope_protocol::ClientInfo::default());
-    assert_eq!(reported.sources[0].by, SourceKind::Nothing);
+    assert_eq!(detail.session.client_info, zooscope_protocol::ClientInfo::default());
+    assert_eq!(detail.sources[0].by, SourceKind::Nothing);
     for part in ["4lw.commands.whitelist=", "cons", "dump", "zoo.cfg", "admin.enableServer"] {
         assert!(problem.contains(part), "{problem}");
     }
@@ -238,16 +239,16 @@ async fn admin_server_of_another_server_is_ignored() {
     wait_for_admin_server(&other).await;
     let connect = format!("{},{}", zookeeper.connect(), other.connect());
     let console = start_console(&connect, &admin_url(&other)).await;
-    let reported = eventually("both servers have replied", TIMEOUT, async || {
-        let reported = get_sources(&console).await;
-        if reported.iter().all(|source| source.by != SourceKind::Nothing) && !reported.is_empty() {
-            Ok(reported)
+    let sources = eventually("both servers have replied", TIMEOUT, async || {
+        let sources = get_sources(&console).await;
+        if sources.iter().all(|source| source.by != SourceKind::Nothing) && !sources.is_empty() {
+            Ok(sources)
         } else {
-            Err(reported)
+            Err(sources)
         }
     })
     .await;
-    let kinds: Vec<_> = reported.iter().map(|source| source.by).collect();
+    let kinds: Vec<_> = sources.iter().map(|source| source.by).collect();
     assert_eq!(kinds, [SourceKind::FourLetterWords, SourceKind::AdminServer]);
 }
 
@@ -255,19 +256,19 @@ async fn admin_server_of_another_server_is_ignored() {
 async fn servers_are_queried_only_on_demand() {
     let Some(zookeeper) = zookeeper::start(options()).await else { return };
     let console = start_console(&zookeeper.connect(), "off").await;
-    let asked = async || {
+    let request_count = async || {
         let text = console.metrics().await;
         let line = text.lines().find_map(|line| line.strip_prefix("zooscope_roster_requests_total "));
         line.and_then(|count| count.parse::<u64>().ok()).unwrap_or_else(|| panic!("{text}"))
     };
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(asked().await, 0);
+    assert_eq!(request_count().await, 0);
     let start = Instant::now();
     for _ in 0..20 {
         assert_eq!(get_sources(&console).await.len(), 1);
     }
     // `cons` and `dump`, at most every five seconds.
-    let (count, rounds) = (asked().await, 1 + start.elapsed().as_secs() / 5);
+    let (count, rounds) = (request_count().await, 1 + start.elapsed().as_secs() / 5);
     assert!((2..=2 * rounds).contains(&count), "{count} requests in {:?}", start.elapsed());
 }
 
@@ -284,7 +285,7 @@ async fn waiter_without_watch_is_reported() {
         create_holder(&peer, name, path, Duration::from_secs(4)).await;
         // A contender of kazoo that doesn't watch the one before it.
         let prefix = format!("{path}/{}__lock__", "0123456789abcdef0123456789abcdef");
-        let asleep = create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"sleeper").await;
+        let contender = create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"sleeper").await;
         // And one that does.
         let waiter = format!("{name}-waiter");
         peer.create_client(&waiter, "Lock", path, json!({})).await;
@@ -298,7 +299,7 @@ async fn waiter_without_watch_is_reported() {
             })
             .await;
         assert_eq!(found.members.len(), 1, "{found:?}");
-        assert_eq!(found.members[0].as_str(), asleep, "{found:?}");
+        assert_eq!(found.members[0].as_str(), contender, "{found:?}");
     }
 }
 
@@ -311,35 +312,38 @@ async fn sessions_of_all_servers_are_merged() {
         wait_for_admin_server(server).await;
     }
     let admin = admin_url(&ensemble.servers[0]);
-    for (admin, by) in [(admin.as_str(), SourceKind::AdminServer), ("off", SourceKind::FourLetterWords)] {
+    for (admin, kind) in [(admin.as_str(), SourceKind::AdminServer), ("off", SourceKind::FourLetterWords)] {
         let console = start_console(&ensemble.connect(), admin).await;
         let mut holders = Vec::new();
         for (index, server) in ensemble.servers.iter().enumerate() {
             let Some(peer) = Peer::kazoo(&server.connect()).await else { return };
-            let path = format!("/ensemble/{by:?}-{index}");
+            let path = format!("/ensemble/{kind:?}-{index}");
             let id = create_holder(&peer, "worker", &path, SESSION_LIFETIME).await;
-            let (own, at) = socket_addresses(&peer, "worker").await;
-            assert_eq!(at, server.connect());
-            holders.push((id, own, at, peer));
+            let (client_address, server_address) = socket_addresses(&peer, "worker").await;
+            assert_eq!(server_address, server.connect());
+            holders.push((id, client_address, server_address, peer));
         }
-        for (id, own, at, _) in &holders {
+        for (id, client_address, server_address, _) in &holders {
             // The replies of the servers may be from different moments.
-            let reported = eventually("client and expiry are known", TIMEOUT, async || {
-                let reported = get_session(&console, id).await;
-                let complete = |reported: &ClientSessionDetail| {
-                    reported.session.client_info.client.is_some() && reported.session.expires_in_ms.is_some()
+            let detail = eventually("client and expiry are known", TIMEOUT, async || {
+                let detail = get_session(&console, id).await;
+                let complete = |detail: &ClientSessionDetail| {
+                    detail.session.client_info.client.is_some() && detail.session.expires_in_ms.is_some()
                 };
-                reported.filter(complete).ok_or(())
+                detail.filter(complete).ok_or(())
             })
             .await;
-            let peer = &reported.session.client_info;
-            assert_eq!((peer.client.as_ref(), peer.server.as_ref()), (Some(own), Some(at)));
+            let peer = &detail.session.client_info;
+            assert_eq!(
+                (peer.client.as_ref(), peer.server.as_ref()),
+                (Some(client_address), Some(server_address))
+            );
             assert_eq!((peer.connected, peer.timeout_ms), (Some(true), Some(10_000)));
-            let left = reported.session.expires_in_ms.unwrap_or_default();
-            assert!((1_000..=11_500).contains(&left), "{left}");
-            assert!(reported.sources.iter().all(|source| source.by == by), "{:?}", reported.sources);
+            let remaining = detail.session.expires_in_ms.unwrap_or_default();
+            assert!((1_000..=11_500).contains(&remaining), "{remaining}");
+            assert!(detail.sources.iter().all(|source| source.by == kind), "{:?}", detail.sources);
         }
-        if by == SourceKind::FourLetterWords {
+        if kind == SourceKind::FourLetterWords {
             assert_hanging_server_is_skipped(&console, &ensemble, &holders).await;
         }
     }
@@ -352,23 +356,23 @@ async fn assert_hanging_server_is_skipped(
     holders: &[(String, String, String, Peer)],
 ) {
     let own = console.cluster_info().await.info.session.expect("a session").to_string();
-    let at = eventually("the console's server is known", TIMEOUT, async || {
+    let console_server = eventually("the console's server is known", TIMEOUT, async || {
         get_session(console, &own).await.and_then(|reported| reported.session.client_info.server).ok_or(())
     })
     .await;
     let mut paused = None;
     for server in &ensemble.servers {
         let leads = server.four_letter_word("srvr").await.unwrap().contains("Mode: leader");
-        if !leads && server.connect() != at {
+        if !leads && server.connect() != console_server {
             paused = Some(server);
         }
     }
     let paused = paused.expect("one of two followers is not used by the console");
     paused.pause().unwrap();
     let reported = eventually("only the suspended server is missing", TIMEOUT, async || {
-        let asked = Instant::now();
+        let start = Instant::now();
         let reported = get_sources(console).await;
-        assert!(asked.elapsed() < Duration::from_secs(3), "{:?}", asked.elapsed());
+        assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
         let silent = |source: &&SessionSource| source.by == SourceKind::Nothing;
         let silent: Vec<_> = reported.iter().filter(silent).map(|source| source.server.clone()).collect();
         if silent == [paused.connect()] { Ok(reported) } else { Err(reported) }

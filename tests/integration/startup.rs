@@ -130,8 +130,8 @@ async fn console_acts_without_privileges() {
     let Some(zookeeper) = zookeeper::start(options()).await else { return };
     let console = Console::start_sandboxed(&zookeeper.connect()).await;
     console.wait_until_live(TIMEOUT).await;
-    let of = |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();
-    let status = of("status");
+    let read_proc = |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();
+    let status = read_proc("status");
     let line = |key: &str| {
         let line =
             status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_else(|| panic!("{status}"));
@@ -144,10 +144,10 @@ async fn console_acts_without_privileges() {
     if is_root() {
         assert_eq!(line("CapBnd:").trim_start_matches('0'), "", "{status}");
         assert_eq!(line("NoNewPrivs:"), "1", "{status}");
-        let mounts = of("mountinfo");
+        let mounts = read_proc("mountinfo");
         let root = mounts.lines().find(|line| line.split(' ').nth(4) == Some("/")).unwrap();
         assert!(
-            root.split(' ').nth(5).is_some_and(|options| options.split(',').any(|one| one == "ro")),
+            root.split(' ').nth(5).is_some_and(|options| options.split(',').any(|option| option == "ro")),
             "{root}"
         );
     } else {

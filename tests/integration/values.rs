@@ -23,16 +23,16 @@ async fn earlier_values_are_kept_until_znode_is_created_again() {
         let version = client.set_data("/config", data, None).await.unwrap().version;
         console.wait_for_version("/config", version).await;
     }
-    let known = earlier_values(console, "/config").await;
+    let values = earlier_values(console, "/config").await;
     let expected = [(2, false, 4_096), (1, true, 3), (0, true, 4)];
-    let shown = known.iter().map(|value| (value.version, value.complete, value.data.0.len()));
+    let shown = values.iter().map(|value| (value.version, value.complete, value.data.0.len()));
     assert_eq!(shown.collect::<Vec<_>>(), expected, "the newest first");
-    assert_eq!(known[1].data.0, b"one");
+    assert_eq!(values[1].data.0, b"one");
 
     client.delete("/config", None).await.unwrap();
     eventually("the last value is kept", TIMEOUT, async || {
-        let known = earlier_values(console, "/config").await;
-        if known.len() == 4 && known[0].data.0 == b"three" { Ok(()) } else { Err(known) }
+        let values = earlier_values(console, "/config").await;
+        if values.len() == 4 && values[0].data.0 == b"three" { Ok(()) } else { Err(values) }
     })
     .await;
     zookeeper::put(&client, "/config", b"new").await;
@@ -58,16 +58,16 @@ async fn event_identifies_its_change_among_the_values() {
     let current = console.node("/busy").await.unwrap().stat;
     let earlier = earlier_values(console, "/busy").await;
     let earlier = earlier.iter().rev().map(|value| (value.mzxid, value.version));
-    let seen: Vec<_> = earlier.chain([(current.mzxid, current.version)]).collect();
-    assert!(seen.len() > 3, "{seen:?}");
+    let versions: Vec<_> = earlier.chain([(current.mzxid, current.version)]).collect();
+    assert!(versions.len() > 3, "{versions:?}");
     let page: JournalPage = console.get_json("/clusters/test/events?path=/busy&limit=1000").await;
     let changes = page.events.iter().filter(|event| event.kind == EventKind::DataChanged);
     let changes: Vec<_> = changes.zip(1..).collect();
     assert_eq!(changes.len(), CHANGES as usize);
     for (event, version) in changes {
         let previous = event.previous_zxid.unwrap();
-        let after = seen.iter().position(|(mzxid, _)| *mzxid > previous).unwrap();
-        let change = (seen[after - 1].1, seen[after].1);
+        let after = versions.iter().position(|(mzxid, _)| *mzxid > previous).unwrap();
+        let change = (versions[after - 1].1, versions[after].1);
         assert!(change.0 < version && version <= change.1, "the change to {version} is not in {change:?}");
     }
 }

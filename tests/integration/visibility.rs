@@ -66,7 +66,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     })
     .await;
 
-    let addresses = [
+    let urls = [
         "/clusters",
         "/clusters/test/locks",
         "/clusters/test/locks?q=canary",
@@ -92,20 +92,20 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "/recipes",
     ];
     let mut leaks_to_admin = 0;
-    for address in addresses {
-        let reply = vic.get(address).await;
-        assert_eq!(reply.status, 200, "{address}: {}", reply.text);
-        assert_eq!(find_leak(&reply.text), None, "{address}: {}", reply.text);
-        leaks_to_admin += usize::from(find_leak(&bob.get(address).await.text).is_some());
+    for url in urls {
+        let reply = vic.get(url).await;
+        assert_eq!(reply.status, 200, "{url}: {}", reply.text);
+        assert_eq!(find_leak(&reply.text), None, "{url}: {}", reply.text);
+        leaks_to_admin += usize::from(find_leak(&bob.get(url).await.text).is_some());
     }
     assert!(leaks_to_admin >= 8, "administrators see it: {leaks_to_admin}");
     // The session is visible, but not its hidden znodes.
     let session = kazoo.report().await.get("canary-1").unwrap().session.clone();
-    let address = format!("/clusters/test/sessions/at?session={session}");
-    let reported = vic.get(&address).await;
+    let url = format!("/clusters/test/sessions/at?session={session}");
+    let reported = vic.get(&url).await;
     assert_eq!((reported.status, find_leak(&reported.text)), (200, None), "{}", reported.text);
-    assert!(find_leak(&bob.get(&address).await.text).is_some());
-    for address in [
+    assert!(find_leak(&bob.get(&url).await.text).is_some());
+    for url in [
         "/clusters/test/node?path=/hidden",
         "/clusters/test/node?path=/hidden/lock",
         "/clusters/test/node/data?path=/hidden/lock",
@@ -116,13 +116,11 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         "/clusters/test/queues/items?path=/hidden/queue",
     ] {
         // The replies are the same as for a path that doesn't exist.
-        let (hidden, nowhere) =
-            (vic.get(address).await, vic.get(&address.replace("hidden", "nowhere")).await);
-        assert_eq!(hidden.status, 404, "{address}");
-        assert_eq!(hidden.text.replace("hidden", "nowhere"), nowhere.text, "{address}");
+        let (hidden, nowhere) = (vic.get(url).await, vic.get(&url.replace("hidden", "nowhere")).await);
+        assert_eq!(hidden.status, 404, "{url}");
+        assert_eq!(hidden.text.replace("hidden", "nowhere"), nowhere.text, "{url}");
     }
-    let count =
-        async |user: &ApiClient, address: &str| user.get_json::<Value>(address).await["total"].clone();
+    let count = async |user: &ApiClient, url: &str| user.get_json::<Value>(url).await["total"].clone();
     assert_eq!(count(&vic, "/clusters/test/locks").await, 2);
     assert_eq!(count(&vic, "/clusters/test/queues").await, 2);
     // Masked data cannot be searched.
@@ -138,9 +136,9 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         (&json!(false), &json!("")),
         "it is marked as unreadable"
     );
-    for address in ["node/data", "node/values"] {
-        let reply = vic.get(&format!("/clusters/test/{address}?path=/masked/data")).await;
-        assert_eq!(reply.problem().code, RefusalCode::Forbidden, "{address}");
+    for url in ["node/data", "node/values"] {
+        let reply = vic.get(&format!("/clusters/test/{url}?path=/masked/data")).await;
+        assert_eq!(reply.problem().code, RefusalCode::Forbidden, "{url}");
     }
 
     let path = |path: &str| ZnodePath::parse(path).unwrap();
@@ -162,28 +160,30 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         View::Node { path: path("/hidden/lock") },
         View::Journal { path: None, limit: 1_000 },
     ];
-    let (mut poor, mut rich) = (vic.stream(Codec::Json).await, bob.stream(Codec::Json).await);
+    let (mut viewer, mut admin) = (vic.stream(Codec::Json).await, bob.stream(Codec::Json).await);
     let mut leaks_to_admin = 0;
     for view in views {
-        let (own, theirs) = (poor.load(view.clone()).await, rich.load(view.clone()).await);
+        let (viewer_id, admin_id) = (viewer.load(view.clone()).await, admin.load(view.clone()).await);
         let text = |stream: &harness::stream::StreamClient, id| {
             serde_json::to_string(stream.content(id).unwrap()).unwrap()
         };
-        let shown = text(&poor, own);
+        let shown = text(&viewer, viewer_id);
         assert_eq!(find_leak(&shown), None, "{view:?}: {shown}");
-        leaks_to_admin += usize::from(find_leak(&text(&rich, theirs)).is_some());
+        leaks_to_admin += usize::from(find_leak(&text(&admin, admin_id)).is_some());
     }
     assert!(leaks_to_admin >= 8, "administrators see it: {leaks_to_admin}");
     // The order of sessions does not reveal hidden waits either.
     let waiter = kazoo.report().await.get("canary-1-waiter").unwrap().session.clone();
-    let own = poor.load(View::Sessions { query: String::new(), limit: 100 }).await;
-    let Some(Content::Sessions(list)) = poor.content(own) else { panic!("{:?}", poor.content(own)) };
+    let viewer_id = viewer.load(View::Sessions { query: String::new(), limit: 100 }).await;
+    let Some(Content::Sessions(list)) = viewer.content(viewer_id) else {
+        panic!("{:?}", viewer.content(viewer_id))
+    };
     let hidden =
         list.rows.iter().find(|row| row.session.to_string() == waiter).expect("the session is listed");
     assert_eq!(hidden.waits, []);
     assert!(list.rows.is_sorted_by(|a, b| a.order(b).is_le()), "{:?}", list.rows);
     // The same is true for the stream.
-    let at = |path: ZnodePath| {
+    let views_of = |path: ZnodePath| {
         [
             View::Lock { path: path.clone() },
             View::Queue { path: path.clone(), start: 0, limit: 100 },
@@ -192,24 +192,25 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         ]
     };
     for known in ["/hidden", "/hidden/lock", "/hidden/queue"] {
-        for (view, other) in at(path(known)).into_iter().zip(at(path("/nowhere"))) {
-            let (hidden, nowhere) = (poor.load(view.clone()).await, poor.load(other).await);
-            assert_eq!(poor.content(hidden), poor.content(nowhere), "{view:?}");
+        for (view, other) in views_of(path(known)).into_iter().zip(views_of(path("/nowhere"))) {
+            let (hidden, nowhere) = (viewer.load(view.clone()).await, viewer.load(other).await);
+            assert_eq!(viewer.content(hidden), viewer.content(nowhere), "{view:?}");
         }
     }
     let query = "canary".to_owned();
     let search = View::Locks { query, sort: LockSort::Path, limit: 100 };
-    let id = poor.subscribe(search).await;
+    let id = viewer.subscribe(search).await;
     let is_empty = |content: &Content| matches!(content, Content::Locks(list) if list.total == 0 && list.rows.is_empty());
-    poor.wait_for(id, "there are no results", is_empty).await;
+    viewer.wait_for(id, "there are no results", is_empty).await;
 
     zookeeper::put(&client, "/hidden/later", b"canary").await;
     zookeeper::put(&client, "/open/later", b"plain").await;
-    let id = poor.subscribe(View::Children(ChildRange::first(path("/open"), 100))).await;
-    poor.wait_for(id, "the visible znode is shown", |content| {
-        serde_json::to_string(content).unwrap().contains("later")
-    })
-    .await;
+    let id = viewer.subscribe(View::Children(ChildRange::first(path("/open"), 100))).await;
+    viewer
+        .wait_for(id, "the visible znode is shown", |content| {
+            serde_json::to_string(content).unwrap().contains("later")
+        })
+        .await;
     let events = vic.get("/clusters/test/events").await;
     assert!(events.text.contains("/open/later") && find_leak(&events.text).is_none(), "{}", events.text);
 
@@ -237,13 +238,13 @@ async fn plan_hides_masked_data() {
         assert_eq!(reply.status, 200, "{}", reply.text);
         reply.text
     };
-    let (hers, his) = (text(&ann).await, text(&bob).await);
-    assert!(find_leak(&his).is_some(), "administrators see the data: {his}");
-    assert_eq!(find_leak(&hers), None, "{hers}");
+    let (operator_plan, admin_plan) = (text(&ann).await, text(&bob).await);
+    assert!(find_leak(&admin_plan).is_some(), "administrators see the data: {admin_plan}");
+    assert_eq!(find_leak(&operator_plan), None, "{operator_plan}");
     // The plan is the same, and she may execute it.
     let digest = |text: &str| serde_json::from_str::<Value>(text).unwrap()["digest"].clone();
-    assert_eq!(digest(&hers), digest(&his));
-    let plan: Plan = serde_json::from_str(&hers).unwrap();
+    assert_eq!(digest(&operator_plan), digest(&admin_plan));
+    let plan: Plan = serde_json::from_str(&operator_plan).unwrap();
     let reply = ann.post_confirmation(&plan, "masked").await;
     assert_eq!(reply.status, 200, "{}", reply.text);
     assert_eq!(find_leak(&ann.get("/audit").await.text), None, "her audit entries are redacted too");
@@ -326,17 +327,17 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
     let recipes = ann.get("/recipes").await.text;
     assert!(!recipes.contains("/hidden/*"), "{recipes}");
 
-    let may = async |user: &ApiClient, path: &str| {
+    let get_permissions = async |user: &ApiClient, path: &str| {
         user.get(&format!("/clusters/test/may?path={path}/team")).await.text.replace(path, "")
     };
-    assert_eq!(may(&vic, "/hidden").await, may(&vic, "/nowhere").await);
-    let permissions = may(&ann, "/hidden").await;
+    assert_eq!(get_permissions(&vic, "/hidden").await, get_permissions(&vic, "/nowhere").await);
+    let permissions = get_permissions(&ann, "/hidden").await;
     assert!(!permissions.contains("the rule for"), "{permissions}");
 
     let mut after = String::new();
     for expected in ["entry-100-0000000000", "entry-100-0000000002", "entry-100-0000000003"] {
-        let address = format!("/clusters/test/queues/items?path=/open/queue&limit=1{after}");
-        let page: Value = ann.get_json(&address).await;
+        let url = format!("/clusters/test/queues/items?path=/open/queue&limit=1{after}");
+        let page: Value = ann.get_json(&url).await;
         assert_eq!(page["items"][0]["name"], expected, "{page}");
         after = format!("&after={}", page["next"].as_str().unwrap_or_default());
         assert!(!after.ends_with('1'), "{page}");
@@ -360,7 +361,7 @@ async fn dead_letters_are_protected_like_their_queue() {
     }
     let [masked, hidden] = letters.as_slice() else { panic!("{letters:?}") };
     assert!(String::from_utf8_lossy(&masked.preview.0).contains("canary"), "operators see the data");
-    for address in [
+    for url in [
         "/clusters/test/queues",
         "/clusters/test/queues/items?path=/jobs/masked-dead-letter",
         "/clusters/test/children?path=/jobs",
@@ -369,8 +370,8 @@ async fn dead_letters_are_protected_like_their_queue() {
         &format!("/clusters/test/node?path={}", masked.path),
         &format!("/clusters/test/node?path={}/origin", masked.path),
     ] {
-        let reply = vic.get(address).await;
-        assert_eq!((reply.status, find_leak(&reply.text)), (200, None), "{address}: {}", reply.text);
+        let reply = vic.get(url).await;
+        assert_eq!((reply.status, find_leak(&reply.text)), (200, None), "{url}: {}", reply.text);
     }
     assert_eq!(vic.get(&format!("/clusters/test/node?path={}", hidden.path)).await.status, 404);
 
@@ -382,7 +383,7 @@ async fn dead_letters_are_protected_like_their_queue() {
     assert!(refused.detail.contains("/letters"), "{refused:?}");
 }
 
-const HIDDEN_ACTIONS: &str = "[[dead_letter]]\nqueue = '/later/queue'\nto = '/aside'\n\
+const ACTION_RULES: &str = "[[dead_letter]]\nqueue = '/later/queue'\nto = '/aside'\n\
                      [[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }\n\
                      [[policy]]\npath = '/hidden/**'\nactions = ['delete']\nrequire = { approvals = 1 }\n\
                      [[policy]]\npath = '/part/queue/*2'\ndeny = { operator = ['view'] }\n\
@@ -398,7 +399,7 @@ async fn requeue_all(user: &ApiClient, queue: &str) -> String {
 
 #[tokio::test]
 async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
-    let Some(fixture) = start_with_users(HIDDEN_ACTIONS).await else { return };
+    let Some(fixture) = start_with_users(ACTION_RULES).await else { return };
     let console = &fixture.console;
     let client = fixture.client().await;
     for queue in ["/hidden/queue", "/part/queue", "/hidden/other", "/later/queue"] {
@@ -416,17 +417,17 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     };
     assert_eq!(bulks(&ann).await, ["/part/queue"]);
     assert_eq!(bulks(&bob).await.len(), 2);
-    let address = format!("/clusters/{CLUSTER}/bulk/{hidden}");
-    assert_eq!(ann.get(&address).await.problem().code, RefusalCode::UnknownPlan);
-    let stop = ann.post(&format!("{address}/stop"), &json!({})).await;
+    let url = format!("/clusters/{CLUSTER}/bulk/{hidden}");
+    assert_eq!(ann.get(&url).await.problem().code, RefusalCode::UnknownPlan);
+    let stop = ann.post(&format!("{url}/stop"), &json!({})).await;
     assert_eq!(stop.problem().code, RefusalCode::UnknownPlan);
-    let address = format!("/clusters/{CLUSTER}/bulk/{part}");
-    let results = async |user: &ApiClient| user.get_json::<Value>(&address).await["results"].clone();
+    let url = format!("/clusters/{CLUSTER}/bulk/{part}");
+    let results = async |user: &ApiClient| user.get_json::<Value>(&url).await["results"].clone();
     assert_eq!(results(&bob).await.as_array().unwrap().len(), 3);
-    let reported = results(&ann).await;
+    let visible = results(&ann).await;
     assert!(
-        reported.as_array().unwrap().len() == 2 && !reported.to_string().contains("0000000002"),
-        "{reported}"
+        visible.as_array().unwrap().len() == 2 && !visible.to_string().contains("0000000002"),
+        "{visible}"
     );
 
     let plan = bob.plan(&Action::Delete(Target::from(&other[0]))).await.unwrap();
@@ -434,9 +435,9 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     let id = reply.json::<ApprovalRequired>().approval.id;
     assert_eq!(bob.get_json::<Vec<ApprovalBody>>("/approvals").await.len(), 1);
     assert_eq!(eve.get_json::<Vec<ApprovalBody>>("/approvals").await, []);
-    let decide = json!({"digest": plan.digest, "reason": "seen"});
+    let decision = json!({"digest": plan.digest, "reason": "seen"});
     for verb in ["approve", "reject"] {
-        let reply = eve.post(&format!("/approvals/{id}/{verb}"), &decide).await;
+        let reply = eve.post(&format!("/approvals/{id}/{verb}"), &decision).await;
         assert_eq!(reply.problem().code, RefusalCode::NoApproval, "{verb}: {}", reply.text);
     }
 
@@ -446,13 +447,13 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     console.add_rules("[[policy]]\npath = '/later/**'\ndeny = { operator = ['view'] }\n").await;
     let letter = bob.wait_for_items("/aside", 1).await.remove(0).dead_letter_origin.unwrap();
     assert_eq!(letter.queue.as_str(), "/later/queue", "administrators see the origin");
-    let reported = ann.wait_for_items("/aside", 1).await;
-    assert_eq!(reported[0].dead_letter_origin, None, "{reported:?}");
+    let visible = ann.wait_for_items("/aside", 1).await;
+    assert_eq!(visible[0].dead_letter_origin, None, "{visible:?}");
 }
 
 #[tokio::test]
 async fn own_actions_are_redacted_by_later_rules() {
-    let Some(fixture) = start_with_users(HIDDEN_ACTIONS).await else { return };
+    let Some(fixture) = start_with_users(ACTION_RULES).await else { return };
     let console = &fixture.console;
     let client = fixture.client().await;
     for queue in ["/open/queue", "/open/masked"] {
@@ -490,12 +491,12 @@ async fn only_admins_see_password_hashes_in_acls() {
     let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
     let acls = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, app)];
     client.create("/acl", b"x", &CreateMode::Persistent.with_acls(Acls::new(&acls))).await.unwrap();
-    let address = format!("/clusters/{CLUSTER}/node?path=/acl");
-    for (name, reported) in [("vic", false), ("ann", false), ("bob", true)] {
+    let url = format!("/clusters/{CLUSTER}/node?path=/acl");
+    for (name, sees_hash) in [("vic", false), ("ann", false), ("bob", true)] {
         let user = fixture.console.sign_in(name).await;
-        let acl = user.wait_for_json::<Value>(&address, |_| true).await["acl"].to_string();
+        let acl = user.wait_for_json::<Value>(&url, |_| true).await["acl"].to_string();
         assert!(acl.contains("app:"), "the user name is visible: {acl}");
-        assert_eq!(acl.contains("aGFzaC1"), reported, "{name}: {acl}");
+        assert_eq!(acl.contains("aGFzaC1"), sees_hash, "{name}: {acl}");
     }
 }
 
@@ -509,14 +510,14 @@ async fn restricted_user_costs_no_more_than_others() {
     zookeeper::create_children(&client, "/many", "file-", 20_000, b"").await;
     zookeeper::create_children(&client, "/many", "hidden-", 1_000, b"").await;
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
-    let address = "/clusters/test/children?path=/many&limit=100";
-    bob.wait_for_json(address, |page: &Value| page["total"] == 21_000).await;
-    let page: Value = vic.get_json(address).await;
+    let url = "/clusters/test/children?path=/many&limit=100";
+    bob.wait_for_json(url, |page: &Value| page["total"] == 21_000).await;
+    let page: Value = vic.get_json(url).await;
     assert_eq!(page["total"], 20_000);
 
     let send_requests = async |_| {
         for _ in 0..100_000 {
-            vic.get(address).await;
+            vic.get(url).await;
         }
     };
     let measure = async {

@@ -44,7 +44,11 @@ pub(crate) async fn restore_job(console: &Console, job: &str) {
 }
 
 /// Executes a plan. Another client makes a change right before the transaction.
-async fn execute_late(console: &Console, plan: &Plan, change: impl Future<Output = ()>) -> ExecutionResult {
+async fn execute_with_concurrent_change(
+    console: &Console,
+    plan: &Plan,
+    change: impl Future<Output = ()>,
+) -> ExecutionResult {
     console.arm_failpoint("read_again", 1);
     let change = async {
         console.wait_for_failpoint().await;
@@ -107,7 +111,9 @@ async fn lost_update_is_not_reported_as_success() {
     zookeeper::put(&client, "/app/config", b"old").await;
     let target = console.wait_for_target("/app/config").await;
     let plan = console.plan(&set_data(&target, b"ours")).await.unwrap();
-    let executed = execute_late(console, &plan, zookeeper::put(&client, "/app/config", b"theirs")).await;
+    let executed =
+        execute_with_concurrent_change(console, &plan, zookeeper::put(&client, "/app/config", b"theirs"))
+            .await;
     assert_eq!((executed.outcome, executed.refusal.unwrap().code), (Outcome::Refused, RefusalCode::Changed));
     assert_eq!(client.get_data("/app/config").await.unwrap().0, b"theirs");
 }
@@ -177,7 +183,8 @@ async fn subtree_is_deleted_only_as_reviewed() {
     let plan = console.plan(&delete).await.unwrap();
     let unconfirmed = console.execute(&plan.digest, &confirmation("", "none")).await.unwrap_err();
     assert_eq!(unconfirmed.code, RefusalCode::NotConfirmed);
-    let executed = execute_late(console, &plan, zookeeper::put(&client, "/app/tree/b/new", b"")).await;
+    let executed =
+        execute_with_concurrent_change(console, &plan, zookeeper::put(&client, "/app/tree/b/new", b"")).await;
     assert_eq!(executed.refusal.unwrap().code, RefusalCode::NotEmpty);
     client.delete("/app/tree/b/new", None).await.unwrap();
     assert_eq!(read_tree(&client, "/app/tree").await, before, "nothing was deleted");
@@ -226,7 +233,7 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
 #[tokio::test]
 async fn large_subtree_is_deleted_and_restored() {
     let znodes = env_count("ZOOSCOPE_SUBTREE", 20_000) as usize;
-    const MAX_PLANNING: Duration = Duration::from_secs(20);
+    const MAX_PLANNING_TIME: Duration = Duration::from_secs(20);
     let Some(fixture) = Fixture::start().await else { return };
     let (console, client) = (&fixture.console, fixture.client().await);
     let all = console.cluster_info().await.info.znodes + znodes as u64;
@@ -266,7 +273,7 @@ async fn large_subtree_is_deleted_and_restored() {
         "{znodes} znodes: planned in {planned:?}, deleted in {deleted:?}, restored in {restored:?}; \
          requests during the plan: p50 {median:?}, worst {longest:?}"
     ));
-    assert!(planned < MAX_PLANNING, "{planned:?}");
+    assert!(planned < MAX_PLANNING_TIME, "{planned:?}");
     // A blocked request would take as long as the plan.
     assert!(longest < planned / 2 + Duration::from_millis(500), "{longest:?} of {planned:?}");
 }
@@ -287,7 +294,8 @@ async fn policy_decides_who_changes_znodes() {
         client.create(path, b"{}", &EPHEMERAL).await.unwrap();
     }
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
-    let code = async |user: &ApiClient, action: &Action| user.plan(action).await.err().map(|it| it.code);
+    let code =
+        async |user: &ApiClient, action: &Action| user.plan(action).await.err().map(|problem| problem.code);
     let forbidden = Some(RefusalCode::Forbidden);
     let (open, secret) =
         (bob.wait_for_target("/open/config").await, bob.wait_for_target("/open/secret").await);

@@ -17,10 +17,10 @@ use zooscope_protocol::{ClusterStatus, Outcome, Role};
 use crate::lock_fixture::release_action;
 use crate::queue_fixture::requeue_action;
 
-const MIRROR_PASSWORD: &str = "looks-canary-7af3";
-const ACTOR_PASSWORD: &str = "acts-canary-91be";
+const MIRROR_PASSWORD: &str = "mirror-canary-7af3";
+const ACTOR_PASSWORD: &str = "actor-canary-91be";
 
-/// The mirror signs in as `looks`, and actions as `acts`.
+/// The mirror signs in as `mirror`, and actions as `actor`.
 fn cluster_config(connect: &str, scheme: &str, mirror_password: &str, folder: &Path) -> String {
     let identity = |table: &str, user: &str, password: &str| {
         let file = write_private_file(folder, user, password);
@@ -29,8 +29,8 @@ fn cluster_config(connect: &str, scheme: &str, mirror_password: &str, folder: &P
     };
     format!(
         "[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n{}{}",
-        identity("auth", "looks", mirror_password),
-        identity("actor", "acts", ACTOR_PASSWORD)
+        identity("auth", "mirror", mirror_password),
+        identity("actor", "actor", ACTOR_PASSWORD)
     )
 }
 
@@ -54,39 +54,41 @@ async fn auth_id(connect: &str, user: &str, password: &str) -> AuthId {
 async fn mirror_reads_and_actor_acts() {
     let Some(server) = zookeeper::start(options()).await else { return };
     let connect = server.connect();
-    let (looks, acts) =
-        (auth_id(&connect, "looks", MIRROR_PASSWORD).await, auth_id(&connect, "acts", ACTOR_PASSWORD).await);
+    let (mirror_id, actor_id) = (
+        auth_id(&connect, "mirror", MIRROR_PASSWORD).await,
+        auth_id(&connect, "actor", ACTOR_PASSWORD).await,
+    );
     let app = connect_as(&connect, "app", "app").await;
     // Only the application and the console's two users have access.
-    let owned = |acts_may: Permission| {
+    let acl_with = |actor_permissions: Permission| {
         vec![
             Acl::new(Permission::ALL, AuthId::authed()),
-            Acl::new(Permission::READ, looks.clone()),
-            Acl::new(acts_may, acts.clone()),
+            Acl::new(Permission::READ, mirror_id.clone()),
+            Acl::new(actor_permissions, actor_id.clone()),
         ]
     };
-    let directory = owned(Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE);
+    let directory = acl_with(Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE);
     let directory = CreateMode::Persistent.with_acls(Acls::new(&directory));
     // Without ADMIN, ZooKeeper does not return the whole ACL, and the item could not be moved.
-    let own = owned(Permission::READ | Permission::ADMIN);
+    let member_acl = acl_with(Permission::READ | Permission::ADMIN);
     for path in ["/app", "/app/lock", "/app/queue"] {
         app.create(path, b"", &directory).await.unwrap();
     }
     let mut names = Vec::new();
     for number in 0..2 {
         let prefix = format!("/app/lock/_c_{number}7b3c2a1-0000-4000-8000-00000000000{number}-lock-");
-        let mode = CreateMode::EphemeralSequential.with_acls(Acls::new(&own));
+        let mode = CreateMode::EphemeralSequential.with_acls(Acls::new(&member_acl));
         let (_, sequence) = app.create(&prefix, b"", &mode).await.unwrap();
         names.push(format!("{prefix}{sequence}"));
     }
-    let item = CreateMode::PersistentSequential.with_acls(Acls::new(&own));
+    let item = CreateMode::PersistentSequential.with_acls(Acls::new(&member_acl));
     app.create("/app/queue/entry-100-", b"item", &item).await.unwrap();
     let folder = tempfile::tempdir().unwrap();
     let console =
         Console::start_configured(&cluster_config(&connect, "digest", MIRROR_PASSWORD, folder.path())).await;
     console.wait_until_live(TIMEOUT).await;
 
-    let mirror = connect_as(&connect, "looks", MIRROR_PASSWORD).await;
+    let mirror = connect_as(&connect, "mirror", MIRROR_PASSWORD).await;
     assert!(mirror.delete(&names[0], None).await.is_err());
     assert!(mirror.set_data("/app/lock", b"", None).await.is_err());
     let holder = console.wait_for_holder("/app/lock").await;
@@ -100,13 +102,13 @@ async fn mirror_reads_and_actor_acts() {
     assert!(moved.len() == 1 && !item.path.as_str().ends_with(&moved[0]), "{moved:?}");
 
     // Nobody else can write markers, because they decide outcomes.
-    let nobody = zookeeper::client(&connect).await;
-    let markers = nobody.list_children("/zooscope/ops").await.unwrap();
+    let anonymous = zookeeper::client(&connect).await;
+    let markers = anonymous.list_children("/zooscope/ops").await.unwrap();
     assert!(markers.len() >= 2, "{markers:?}");
     let marker = format!("/zooscope/ops/{}", markers[0]);
-    assert!(nobody.set_data(&marker, b"void", None).await.is_err());
+    assert!(anonymous.set_data(&marker, b"void", None).await.is_err());
     assert!(mirror.create("/zooscope/ops/x", b"", &PERSISTENT).await.is_err());
-    drop((mirror, nobody));
+    drop((mirror, anonymous));
     // A session that was not closed would expire a moment later.
     eventually("the actor's session is closed", Duration::from_secs(5), async || {
         let open = harness::transaction_log::open_sessions(server.directory());
@@ -116,9 +118,9 @@ async fn mirror_reads_and_actor_acts() {
     .await;
     let log = console.log();
     assert!(!log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD), "no secret is logged");
-    for address in ["/clusters", "/audit?limit=100", "/clusters/test/node?path=/app/lock"] {
-        let reported = console.get(address).await.text;
-        assert!(!reported.contains("canary"), "{address}: {reported}");
+    for url in ["/clusters", "/audit?limit=100", "/clusters/test/node?path=/app/lock"] {
+        let text = console.get(url).await.text;
+        assert!(!text.contains("canary"), "{url}: {text}");
     }
 }
 
@@ -126,7 +128,7 @@ async fn mirror_reads_and_actor_acts() {
 async fn denied_actor_does_not_fall_back_to_mirror() {
     let Some(server) = zookeeper::start(options()).await else { return };
     let connect = server.connect();
-    let mirror = auth_id(&connect, "looks", MIRROR_PASSWORD).await;
+    let mirror = auth_id(&connect, "mirror", MIRROR_PASSWORD).await;
     let app = connect_as(&connect, "app", "app").await;
     // The mirror's user may do everything here, and the actor's nothing.
     let acl = [Acl::new(Permission::ALL, AuthId::authed()), Acl::new(Permission::ALL, mirror)];
@@ -152,33 +154,33 @@ async fn password_is_sent_only_to_verified_server() {
         cluster_config(connect, "digest", MIRROR_PASSWORD, folder.path()) + &tls_config(&authority)
     };
 
-    let terminator = TlsServer::start(&authority, valid, &connect).await;
-    let at = format!("tcp+tls://localhost:{}", terminator.port());
-    let console = Console::start_configured(&config(&at)).await;
+    let tls_server = TlsServer::start(&authority, valid, &connect).await;
+    let tls_address = format!("tcp+tls://localhost:{}", tls_server.port());
+    let console = Console::start_configured(&config(&tls_address)).await;
     console.wait_until_live(TIMEOUT).await;
-    let received = String::from_utf8_lossy(&terminator.received_bytes()).into_owned();
+    let received = String::from_utf8_lossy(&tls_server.received_bytes()).into_owned();
     assert!(received.contains(MIRROR_PASSWORD), "the password was sent over TLS");
     assert!(!received.contains(ACTOR_PASSWORD), "the actor has not connected");
 
     // Wrong name, expired, and issued by an unknown authority.
     let wrong_name = ServerCertificate { name: "127.0.0.1", ..valid };
     let expired = ServerCertificate { expired: true, ..valid };
-    for (what, vouches, certificate) in
+    for (what, issuer, certificate) in
         [("name", &authority, wrong_name), ("time", &authority, expired), ("authority", &other, valid)]
     {
-        let terminator = TlsServer::start(vouches, certificate, &connect).await;
-        let at = format!("tcp+tls://localhost:{}", terminator.port());
-        let console = Console::start_configured(&config(&at)).await;
+        let tls_server = TlsServer::start(issuer, certificate, &connect).await;
+        let tls_address = format!("tcp+tls://localhost:{}", tls_server.port());
+        let console = Console::start_configured(&config(&tls_address)).await;
         console.wait_for_log("the server's certificate is not trusted", 1).await;
         assert_ne!(console.cluster_info().await.info.status, ClusterStatus::Live, "{what}");
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(terminator.received_bytes(), b"", "{what}: nothing was sent");
+        assert_eq!(tls_server.received_bytes(), b"", "{what}: nothing was sent");
     }
 
     // A plaintext server receives a TLS handshake, but no password.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let at = format!("tcp+tls://localhost:{}", listener.local_addr().unwrap().port());
-    let console = Console::start_configured(&config(&at)).await;
+    let tls_address = format!("tcp+tls://localhost:{}", listener.local_addr().unwrap().port());
+    let console = Console::start_configured(&config(&tls_address)).await;
     for _ in 0..2 {
         let (mut stream, _) =
             tokio::time::timeout(Duration::from_secs(10), listener.accept()).await.unwrap().unwrap();
@@ -187,7 +189,7 @@ async fn password_is_sent_only_to_verified_server() {
         let output = String::from_utf8_lossy(&captured[..length]);
         assert_eq!(captured[0], 0x16, "a TLS handshake: {output}");
         assert!(
-            !output.contains(MIRROR_PASSWORD) && !output.contains("looks") && !output.contains("digest"),
+            !output.contains(MIRROR_PASSWORD) && !output.contains("mirror") && !output.contains("digest"),
             "{output}"
         );
     }
@@ -213,7 +215,7 @@ fn sasl_server(folder: &Path) -> Options {
     let jaas = folder.join("jaas.conf");
     let users = format!(
         "Server {{ org.apache.zookeeper.server.auth.DigestLoginModule required \
-         user_looks=\"{MIRROR_PASSWORD}\" user_acts=\"{ACTOR_PASSWORD}\" user_app=\"app\"; }};"
+         user_mirror=\"{MIRROR_PASSWORD}\" user_actor=\"{ACTOR_PASSWORD}\" user_app=\"app\"; }};"
     );
     std::fs::write(&jaas, users).unwrap();
     let mut options = options();
@@ -252,12 +254,12 @@ async fn create_lock(app: &Client, directory: &[Acl], contender: &[Acl]) {
 }
 
 /// The mirror may read the lock, and only the actor may release it.
-async fn create_shared_lock(app: &Client, looks: AuthId, acts: AuthId) {
+async fn create_shared_lock(app: &Client, mirror_id: AuthId, actor_id: AuthId) {
     let all = Acl::new(Permission::ALL, AuthId::authed());
-    let reads = Acl::new(Permission::READ, looks);
+    let reads = Acl::new(Permission::READ, mirror_id);
     let releases = Permission::READ | Permission::WRITE | Permission::CREATE | Permission::DELETE;
-    let directory = [all.clone(), reads.clone(), Acl::new(releases, acts.clone())];
-    let contender = [all, reads, Acl::new(Permission::READ, acts)];
+    let directory = [all.clone(), reads.clone(), Acl::new(releases, actor_id.clone())];
+    let contender = [all, reads, Acl::new(Permission::READ, actor_id)];
     create_lock(app, &directory, &contender).await;
 }
 
@@ -282,7 +284,7 @@ async fn sasl_authenticates_mirror_and_actor() {
     let connect = server.connect();
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let app = connector.with_sasl(SaslOptions::digest_md5("app", "app")).connect(&connect).await.unwrap();
-    create_shared_lock(&app, AuthId::new("sasl", "looks"), AuthId::new("sasl", "acts")).await;
+    create_shared_lock(&app, AuthId::new("sasl", "mirror"), AuthId::new("sasl", "actor")).await;
 
     let config = |password: &str| cluster_config(&connect, "sasl", password, folder.path());
     let console = Console::start_configured(&config(MIRROR_PASSWORD)).await;
@@ -294,8 +296,8 @@ async fn sasl_authenticates_mirror_and_actor() {
     assert!(!log.contains(MIRROR_PASSWORD) && !log.contains(ACTOR_PASSWORD), "no secret is logged");
 
     let console = Console::start_configured(&config("not the password")).await;
-    let failed = connection_error(&console).await;
-    assert!(failed.contains("credentials"), "{failed}");
+    let error = connection_error(&console).await;
+    assert!(error.contains("credentials"), "{error}");
 }
 
 #[tokio::test]
@@ -305,19 +307,19 @@ async fn certificate_authenticates_mirror_and_actor() {
     let Some(server) = zookeeper::start(options).await else { return };
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let app = connector.with_auth("digest", b"app:app").connect(&server.connect()).await.unwrap();
-    create_shared_lock(&app, AuthId::new("x509", "CN=looks"), AuthId::new("x509", "CN=acts")).await;
+    create_shared_lock(&app, AuthId::new("x509", "CN=mirror"), AuthId::new("x509", "CN=actor")).await;
 
     let secure = format!("[[cluster]]\nname = 'test'\nzookeeper = 'tcp+tls://localhost:{port}'\n");
     let ca = tls_config(&authority);
-    let own = |name: &str| {
-        let holder = authority.issue_certificate(name);
-        format!("certificate = '{}'\nkey = '{}'\n", holder.certificate.display(), holder.key.display())
+    let identity = |name: &str| {
+        let files = authority.issue_certificate(name);
+        format!("certificate = '{}'\nkey = '{}'\n", files.certificate.display(), files.key.display())
     };
-    let config = format!("{secure}{ca}{}[cluster.actor]\n{}", own("looks"), own("acts"));
+    let config = format!("{secure}{ca}{}[cluster.actor]\n{}", identity("mirror"), identity("actor"));
     let console = Console::start_configured(&config).await;
     release_lock(&console, &app).await;
 
     let console = Console::start_configured(&format!("{secure}{ca}")).await;
-    let failed = connection_error(&console).await;
-    assert!(failed.contains("answers"), "{failed}");
+    let error = connection_error(&console).await;
+    assert!(error.contains("answers"), "{error}");
 }

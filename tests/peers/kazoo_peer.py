@@ -23,83 +23,83 @@ def session(zk):
     return "0x%016x" % (number & (2**64 - 1))
 
 
-def report(one):
+def report(recipe):
     return {
-        "client": one.client,
-        "session": session(one.zk),
-        "kind": one.kind,
-        "path": one.path,
-        "state": one.state,
-        "holds": one.holds(),
-        "error": one.error,
+        "client": recipe.client,
+        "session": session(recipe.zk),
+        "kind": recipe.kind,
+        "path": recipe.path,
+        "state": recipe.state,
+        "holds": recipe.holds(),
+        "error": recipe.error,
     }
 
 
 def execute(command):
-    do = command["do"]
-    if do == "hello":
+    verb = command["do"]
+    if verb == "hello":
         return {}
-    if do == "client":
+    if verb == "client":
         zk = KazooClient(hosts=CONNECT, timeout=command.get("timeout", 4.0))
         zk.start(timeout=15)
         CLIENTS[command["client"]] = zk
         return {"session": session(zk)}
-    if do == "socket":
+    if verb == "socket":
         # The addresses of the client and of its server.
         sock = CLIENTS[command["client"]]._connection._socket
         return {"own": list(sock.getsockname()[:2]), "server": list(sock.getpeername()[:2])}
-    if do == "end":
-        for name in [name for name, one in OBJECTS.items() if one.client == command["client"]]:
+    if verb == "end":
+        for name in [name for name, recipe in OBJECTS.items() if recipe.client == command["client"]]:
             del OBJECTS[name]
         zk = CLIENTS.pop(command["client"])
         zk.stop()
         zk.close()
         return {}
-    if do == "create":
+    if verb == "create":
         client = command["client"]
         OBJECTS[command["object"]] = KINDS[command["kind"]](CLIENTS[client], client, command)
         return {}
-    if do == "settle":
+    if verb == "settle":
         SETTLED.set()
         return {}
-    if do == "report":
-        return {"objects": {name: report(one) for name, one in list(OBJECTS.items()) if one.reported}}
-    one = OBJECTS[command["object"]]
-    if do == "describe":
-        return one.describe()
-    if do == "acquire":
-        one.acquire()
+    if verb == "report":
+        return {"objects": {name: report(recipe) for name, recipe in list(OBJECTS.items()) if recipe.reported}}
+    recipe = OBJECTS[command["object"]]
+    if verb == "describe":
+        return recipe.describe()
+    if verb == "acquire":
+        recipe.acquire()
         return {}
-    if do == "turns":
+    if verb == "turns":
         SETTLED.clear()
-        one.turns(command["hold_ms"] / 1000, command["rest_ms"] / 1000)
+        recipe.turns(command["hold_ms"] / 1000, command["rest_ms"] / 1000)
         return {}
-    if do == "release":
-        return {"released": one.release()}
-    if do == "close":
-        one.close()
+    if verb == "release":
+        return {"released": recipe.release()}
+    if verb == "close":
+        recipe.close()
         return {}
-    if do == "open":
-        return {"opened": one.open()}
-    if do == "add":
-        one.add(command["amount"])
+    if verb == "open":
+        return {"opened": recipe.open()}
+    if verb == "add":
+        recipe.add(command["amount"])
         return {}
-    if do == "put":
-        one.put(command["data"].encode(), command.get("priority", 100))
+    if verb == "put":
+        recipe.put(command["data"].encode(), command.get("priority", 100))
         return {}
-    if do == "take":
-        data = one.take(command.get("timeout", 5))
+    if verb == "take":
+        data = recipe.take(command.get("timeout", 5))
         return {"data": None if data is None else data.decode()}
-    if do == "finish":
-        return {"finished": one.finish()}
-    if do == "give_back":
-        return {"given_back": one.give_back()}
-    if do == "length":
-        return {"length": one.describe()["length"]}
-    raise ValueError("unknown command: " + do)
+    if verb == "finish":
+        return {"finished": recipe.finish()}
+    if verb == "give_back":
+        return {"given_back": recipe.give_back()}
+    if verb == "length":
+        return {"length": recipe.describe()["length"]}
+    raise ValueError("unknown command: " + verb)
 
 
-def answer(command):
+def respond(command):
     try:
         reply = execute(command)
     except Exception as error:
@@ -111,7 +111,7 @@ def answer(command):
 
 # Use a thread for each command, because some of them wait.
 for line in sys.stdin:
-    threading.Thread(target=answer, args=(json.loads(line),), daemon=True).start()
+    threading.Thread(target=respond, args=(json.loads(line),), daemon=True).start()
 for zk in list(CLIENTS.values()):
     threading.Thread(target=zk.stop, daemon=True).start()
 time.sleep(0.3)

@@ -46,12 +46,12 @@ class Recipe:
     def release(self):
         raise NotImplementedError
 
-    def begin(self, state, work):
+    def run_in_background(self, state, work):
         # Set the state before the thread starts, so that a following report does not return the old one.
         self.state = state
-        threading.Thread(target=self.guard, args=(work,), daemon=True).start()
+        threading.Thread(target=self.record_error, args=(work,), daemon=True).start()
 
-    def guard(self, work):
+    def record_error(self, work):
         try:
             work()
         except Exception as error:
@@ -78,22 +78,22 @@ class HandWrittenLock:
         self.node, self.is_acquired = None, False
 
     def contenders(self):
-        line = sorted(self.zk.get_children(self.path), key=lambda name: name[-10:])
-        return [self.zk.get(self.path + "/" + name)[0].decode() for name in line]
+        names = sorted(self.zk.get_children(self.path), key=lambda name: name[-10:])
+        return [self.zk.get(self.path + "/" + name)[0].decode() for name in names]
 
     def acquire(self):
         self.zk.ensure_path(self.path)
         path = self.path + "/ticket:"
         self.node = self.zk.create(path, self.identifier.encode(), ephemeral=True, sequence=True).rsplit("/", 1)[1]
         while not self.is_acquired:
-            line = sorted(self.zk.get_children(self.path), key=lambda name: name[-10:])
-            place = line.index(self.node)
-            if place == 0:
+            names = sorted(self.zk.get_children(self.path), key=lambda name: name[-10:])
+            index = names.index(self.node)
+            if index == 0:
                 self.is_acquired = True
                 return
-            gone = threading.Event()
-            if self.zk.exists(self.path + "/" + line[place - 1], watch=lambda _: gone.set()):
-                gone.wait()
+            deleted = threading.Event()
+            if self.zk.exists(self.path + "/" + names[index - 1], watch=lambda _: deleted.set()):
+                deleted.wait()
 
     def release(self):
         self.is_acquired = False
@@ -111,72 +111,72 @@ class Contender(Recipe):
         self.options = {}
         if self.kind in self.SEMAPHORES:
             semaphore = self.SEMAPHORES[self.kind]
-            self.it = semaphore(self.zk, self.path, self.identifier, max_leases=command.get("leases", 1))
+            self.inner = semaphore(self.zk, self.path, self.identifier, max_leases=command.get("leases", 1))
         elif self.kind == "HandWrittenLock":
-            self.it = HandWrittenLock(self.zk, self.path, self.identifier)
+            self.inner = HandWrittenLock(self.zk, self.path, self.identifier)
         else:
-            self.it = self.LOCKS[self.kind](self.zk, self.path, self.identifier)
+            self.inner = self.LOCKS[self.kind](self.zk, self.path, self.identifier)
             self.options = {"ephemeral": command.get("ephemeral", True), "timeout": command.get("timeout")}
 
     def holds(self):
-        return bool(self.it.is_acquired)
+        return bool(self.inner.is_acquired)
 
     def describe(self):
         if self.kind in self.SEMAPHORES:
-            return {"holders": self.it.lease_holders(), "waiters": self.it.client.Lock(self.it.lock_path).contenders()}
-        return {"contenders": self.it.contenders()}
+            return {"holders": self.inner.lease_holders(), "waiters": self.inner.client.Lock(self.inner.lock_path).contenders()}
+        return {"contenders": self.inner.contenders()}
 
     def acquire(self):
         def work():
-            self.it.acquire(**self.options)
+            self.inner.acquire(**self.options)
             self.state = "holding"
 
-        self.begin("waiting", work)
+        self.run_in_background("waiting", work)
 
     def release(self):
-        answer = self.it.release()
+        result = self.inner.release()
         self.state = "idle"
-        return answer
+        return result
 
     def turns(self, hold, rest):
         def work():
             while not SETTLED.is_set():
                 self.state = "waiting"
-                self.it.acquire(**self.options)
+                self.inner.acquire(**self.options)
                 self.state = "holding"
                 SETTLED.wait(hold)
                 # Keep holding if it must settle now.
                 if SETTLED.is_set():
                     return
-                self.it.release()
+                self.inner.release()
                 self.state = "idle"
                 SETTLED.wait(rest)
 
-        self.begin("waiting", work)
+        self.run_in_background("waiting", work)
 
 
 class Takeover(Recipe):
     """An election with the znodes of kazoo's Lock, in which the newest candidate wins."""
 
     def build(self, command):
-        self.it = Lock(self.zk, self.path, self.identifier)
+        self.inner = Lock(self.zk, self.path, self.identifier)
 
     def acquire(self):
         self.zk.ensure_path(self.path)
-        self.node = self.zk.create(self.it.create_path, self.it.data, ephemeral=True, sequence=True)
+        self.node = self.zk.create(self.inner.create_path, self.inner.data, ephemeral=True, sequence=True)
         self.update()
 
-    def newer(self, watch=None):
+    def newer_names(self, watch=None):
         names = self.zk.get_children(self.path, watch)
         return sorted((name for name in names if name[-10:] > self.node[-10:]), key=lambda name: name[-10:])
 
     def update(self, event=None):
         while self.node:
-            newer = self.newer()
-            if newer and self.zk.exists(self.path + "/" + newer[0], self.update):
+            newer_names = self.newer_names()
+            if newer_names and self.zk.exists(self.path + "/" + newer_names[0], self.update):
                 self.state = "waiting"
                 return
-            if not newer and not self.newer(self.update):
+            if not newer_names and not self.newer_names(self.update):
                 self.state = "holding"
                 return
 
@@ -190,14 +190,14 @@ class Candidate(Recipe):
     """An election. The leader leads until `release`."""
 
     def build(self, command):
-        self.it = Election(self.zk, self.path, self.identifier)
+        self.inner = Election(self.zk, self.path, self.identifier)
         self.done, self.stopped = threading.Event(), threading.Event()
 
     def holds(self):
-        return bool(self.it.lock.is_acquired)
+        return bool(self.inner.lock.is_acquired)
 
     def describe(self):
-        return {"contenders": self.it.contenders()}
+        return {"contenders": self.inner.contenders()}
 
     def acquire(self):
         def leader():
@@ -206,7 +206,7 @@ class Candidate(Recipe):
 
         def work():
             try:
-                self.it.run(leader)
+                self.inner.run(leader)
             except CancelledError:
                 pass
             self.state = "idle"
@@ -214,7 +214,7 @@ class Candidate(Recipe):
 
         self.done.clear()
         self.stopped.clear()
-        self.begin("waiting", work)
+        self.run_in_background("waiting", work)
 
     def release(self):
         self.done.set()
@@ -225,24 +225,24 @@ class DoubleBarrierParticipant(Recipe):
     """A double barrier. `acquire` enters, and `release` leaves without waiting for the others."""
 
     def build(self, command):
-        self.it = DoubleBarrier(self.zk, self.path, command["members"], self.identifier)
+        self.inner = DoubleBarrier(self.zk, self.path, command["members"], self.identifier)
 
     def holds(self):
-        return bool(self.it.participating)
+        return bool(self.inner.participating)
 
     def acquire(self):
         def work():
-            self.it.enter()
+            self.inner.enter()
             self.state = "holding"
 
-        self.begin("waiting", work)
+        self.run_in_background("waiting", work)
 
     def release(self):
         def work():
-            self.it.leave()
+            self.inner.leave()
             self.state = "idle"
 
-        self.begin("leaving", work)
+        self.run_in_background("leaving", work)
         return True
 
 
@@ -250,92 +250,92 @@ class BarrierWaiter(Recipe):
     """A barrier. `acquire` waits until it opens."""
 
     def build(self, command):
-        self.it = Barrier(self.zk, self.path)
+        self.inner = Barrier(self.zk, self.path)
 
     def close(self):
-        self.it.create()
+        self.inner.create()
 
     def open(self):
-        return self.it.remove()
+        return self.inner.remove()
 
     def acquire(self):
         def work():
-            self.it.wait()
+            self.inner.wait()
             self.state = "idle"
 
-        self.begin("waiting", work)
+        self.run_in_background("waiting", work)
 
 
 class PartyMember(Recipe):
 
     def build(self, command):
-        self.it = {"Party": Party, "ShallowParty": ShallowParty}[self.kind](self.zk, self.path, self.identifier)
+        self.inner = {"Party": Party, "ShallowParty": ShallowParty}[self.kind](self.zk, self.path, self.identifier)
 
     def holds(self):
-        return bool(self.it.participating)
+        return bool(self.inner.participating)
 
     def describe(self):
-        return {"members": sorted(self.it), "length": len(self.it)}
+        return {"members": sorted(self.inner), "length": len(self.inner)}
 
     def acquire(self):
-        self.it.join()
+        self.inner.join()
         self.state = "present"
 
     def release(self):
-        answer = self.it.leave()
+        result = self.inner.leave()
         self.state = "idle"
-        return answer
+        return result
 
 
 class LeaseHolder(Recipe):
     """A lease. kazoo never updates a lease object, so each attempt creates a new one."""
 
     def build(self, command):
-        self.it, self.count = None, command.get("count")
+        self.inner, self.count = None, command.get("count")
         self.duration = datetime.timedelta(seconds=command.get("seconds", 600))
 
     def holds(self):
-        return bool(self.it)
+        return bool(self.inner)
 
     def acquire(self):
         if self.kind == "MultiNonBlockingLease":
-            self.it = MultiNonBlockingLease(self.zk, self.count, self.path, self.duration, self.identifier)
+            self.inner = MultiNonBlockingLease(self.zk, self.count, self.path, self.duration, self.identifier)
         else:
-            self.it = NonBlockingLease(self.zk, self.path, self.duration, self.identifier)
-        self.state = "holding" if self.it else "idle"
+            self.inner = NonBlockingLease(self.zk, self.path, self.duration, self.identifier)
+        self.state = "holding" if self.inner else "idle"
 
 
 class PartitionerMember(Recipe):
     """A set that is divided among its members. `release` leaves it."""
 
     def build(self, command):
-        self.it, self.set = None, command["set"]
+        self.inner, self.set = None, command["set"]
 
     def holds(self):
-        return self.it is not None and self.it.acquired
+        return self.inner is not None and self.inner.acquired
 
     def describe(self):
-        return {"partition": sorted(self.it), "state": str(self.it.state)}
+        return {"partition": sorted(self.inner), "state": str(self.inner.state)}
 
     def acquire(self):
         def work():
             # How long membership must be stable before the set is divided.
-            self.it = SetPartitioner(self.zk, self.path, self.set, identifier=self.identifier, time_boundary=0.5)
-            while not self.it.failed:
-                if self.it.release:
+            self.inner = SetPartitioner(self.zk, self.path, self.set, identifier=self.identifier, time_boundary=0.5)
+            while not self.inner.failed:
+                if self.inner.release:
                     self.state = "waiting"
-                    self.it.release_set()
-                elif self.it.acquired:
+                    self.inner.release_set()
+                elif self.inner.acquired:
                     self.state = "holding"
-                    self.it.state_change_event.wait(0.05)
+                    self.inner.state_change_event.wait(0.05)
                 else:
-                    self.it.wait_for_acquire(0.05)
+                    self.inner.wait_for_acquire(0.05)
             self.state = "idle"
 
-        self.begin("waiting", work)
+        self.run_in_background("waiting", work)
 
     def release(self):
-        self.it.finish()
+        self.inner.finish()
         return True
 
 
@@ -343,38 +343,38 @@ class SharedCounter(Recipe):
     reported = False
 
     def build(self, command):
-        self.it = Counter(self.zk, self.path, support_curator=command.get("support_curator", False))
+        self.inner = Counter(self.zk, self.path, support_curator=command.get("support_curator", False))
 
     def add(self, amount):
-        self.it += amount
+        self.inner += amount
 
     def describe(self):
-        return {"value": self.it.value}
+        return {"value": self.inner.value}
 
 
 class QueueClient(Recipe):
     reported = False
 
     def build(self, command):
-        self.it = {"Queue": Queue, "LockingQueue": LockingQueue}[self.kind](self.zk, self.path)
+        self.inner = {"Queue": Queue, "LockingQueue": LockingQueue}[self.kind](self.zk, self.path)
 
     def describe(self):
-        state = {"length": len(self.it)}
+        state = {"length": len(self.inner)}
         if self.kind == "LockingQueue":
-            state["holds"] = self.it.holds_lock()
+            state["holds"] = self.inner.holds_lock()
         return state
 
     def put(self, data, priority):
-        self.it.put(data, priority)
+        self.inner.put(data, priority)
 
     def take(self, timeout):
-        return self.it.get() if self.kind == "Queue" else self.it.get(timeout=timeout)
+        return self.inner.get() if self.kind == "Queue" else self.inner.get(timeout=timeout)
 
     def finish(self):
-        return self.it.consume()
+        return self.inner.consume()
 
     def give_back(self):
-        return self.it.release()
+        return self.inner.release()
 
 
 KINDS = {

@@ -13,8 +13,9 @@ const MEASUREMENT_TIME: Duration = Duration::from_secs(5);
 
 pub(super) fn rows() -> Vec<Row> {
     let kinds = [("queue", item_path as fn(u32) -> String, false), ("lock", contender_path, true)];
-    let row = |(what, name, owned)| {
-        let (few, many) = (time_per_change(100, name, owned), time_per_change(100_000, name, owned));
+    let row = |(what, member_path, ephemeral)| {
+        let (few, many) =
+            (time_per_change(100, member_path, ephemeral), time_per_change(100_000, member_path, ephemeral));
         Row::new(
             format!("one change in a {what} of 100,000, against one of 100"),
             format!("{many:.1} µs"),
@@ -26,12 +27,12 @@ pub(super) fn rows() -> Vec<Row> {
     kinds.map(row).into()
 }
 
-fn time_per_change(members: u32, name: fn(u32) -> String, owned: bool) -> f64 {
-    let (now, tree) = revision_and_next_tree(members, name, owned);
+fn time_per_change(members: u32, member_path: fn(u32) -> String, ephemeral: bool) -> f64 {
+    let (revision, tree) = revision_and_next_tree(members, member_path, ephemeral);
     let started = Instant::now();
     let mut changes = 0;
     while started.elapsed() < MEASUREMENT_TIME {
-        black_box(now.next(tree.clone(), info(ClusterStatus::Live), Timestamp(2)));
+        black_box(revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(2)));
         changes += 1;
     }
     started.elapsed().as_secs_f64() * 1e6 / f64::from(changes)
@@ -52,19 +53,19 @@ fn record(number: u32, owner: i64) -> Record {
 }
 
 /// A revision with this many members, and a tree in which the first one is replaced.
-fn revision_and_next_tree(members: u32, name: fn(u32) -> String, owned: bool) -> (Revision, Tree) {
-    let path = |number| ZnodePath::parse(&name(number)).expect("a path");
+fn revision_and_next_tree(members: u32, member_path: fn(u32) -> String, ephemeral: bool) -> (Revision, Tree) {
+    let path = |number| ZnodePath::parse(&member_path(number)).expect("a path");
     let mut tree = Tree::default();
     tree.put(&path(0).parent().expect("a parent"), Record::default());
-    let owner = |number: u32| if owned { i64::from(number) + 1 } else { 0 };
+    let owner = |number: u32| if ephemeral { i64::from(number) + 1 } else { 0 };
     for number in 0..members {
         tree.put(&path(number), record(number, owner(number)));
     }
     let first = Revision::first(info(ClusterStatus::Scanning), Timestamp(0));
-    let now = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
+    let revision = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
     tree.remove(&path(0));
     tree.put(&path(members), record(members, owner(members)));
-    (now, tree)
+    (revision, tree)
 }
 
 fn item_path(number: u32) -> String {

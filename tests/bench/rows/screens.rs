@@ -23,22 +23,23 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
 }
 
 async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
-    let size = TreeSize { directories: 1, znodes_each: znode_count() * 3 / 10, bytes_each: 0 };
+    let size = TreeSize { directories: 1, znodes_per_directory: znode_count() * 3 / 10, data_bytes: 0 };
     let seeded = SeededZooKeeper::start(size, 2_048).await?;
     let scanned = scan::measure(&seeded, Budget::Default, TIMEOUT).await;
     let browser = Browser::start().await.ok_or("there is no Chromium")?;
     let (console, directory) = (&scanned.console, format!("{ROOT}/d0000"));
-    let found =
+    let result =
         browser_speed::open_large_directory(console, &browser, &directory, Duration::from_secs(10)).await;
     browser.close().await;
-    let what = format!("one directory of {} children in the browser", format_count(size.znodes_each));
-    let frames = &found.scrolled;
+    let what =
+        format!("one directory of {} children in the browser", format_count(size.znodes_per_directory));
+    let frames = &result.scrolled;
     Ok(vec![
         Row::new(
             format!("{what}: opened"),
-            format!("{:.0} ms", found.opened),
+            format!("{:.0} ms", result.opened),
             "under 1 s",
-            found.opened < 1_000.0,
+            result.opened < 1_000.0,
         ),
         Row::new(
             format!("{what}: scrolled, each frame"),

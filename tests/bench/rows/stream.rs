@@ -16,15 +16,15 @@ use crate::table::Row;
 
 pub(super) async fn latency() -> Result<Vec<Row>, Box<dyn Error>> {
     let Fixture { console, zookeeper } = seeded_zookeeper::start_empty().await?;
-    let every = Duration::from_millis(10);
-    let changes = (measurement_time().as_millis() / every.as_millis() / 2) as usize;
-    let found = latency::measure(&zookeeper.connect(), &console, changes, every).await;
-    let row = |percent: f64, within: Duration| {
-        let (frame, watch) = (found.frame.percentile(percent), found.watch.percentile(percent));
+    let period = Duration::from_millis(10);
+    let changes = (measurement_time().as_millis() / period.as_millis() / 2) as usize;
+    let result = latency::measure(&zookeeper.connect(), &console, changes, period).await;
+    let row = |percent: f64, margin: Duration| {
+        let (frame, watch) = (result.frame.percentile(percent), result.watch.percentile(percent));
         let name =
             format!("one change at 100 a second until its frame, p{percent}; reference: a plain watch");
-        let target = format!("at most {} more", format_millis(within));
-        Row::new(name, format_millis(frame), target, frame.saturating_sub(watch) <= within)
+        let target = format!("at most {} more", format_millis(margin));
+        Row::new(name, format_millis(frame), target, frame.saturating_sub(watch) <= margin)
             .with_reference(format_millis(watch), Some(frame.as_secs_f64() / watch.as_secs_f64()))
     };
     Ok(vec![row(50.0, Duration::from_millis(2)), row(99.0, Duration::from_millis(10))])
@@ -39,15 +39,15 @@ pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
     let load =
         tokio::spawn(async move { locks.hand_over_locks(1_000, Duration::MAX, &Arc::default()).await });
     // No multiple of the interval of the load, so that the samples fall into all of its phases.
-    let every = Duration::from_millis(23);
-    let changes = (measurement_time().as_millis() / every.as_millis() / 8) as usize * 2;
+    let period = Duration::from_millis(23);
+    let changes = (measurement_time().as_millis() / period.as_millis() / 8) as usize * 2;
     let mut medians = [Vec::new(), Vec::new()];
     for _ in 0..RUNS {
         for (keep_days, medians) in [14, 0].into_iter().zip(&mut medians) {
             let console =
                 Console::start_with_config(&connect, &format!("[history]\nkeep_days = {keep_days}")).await;
             console.wait_until_live(TIMEOUT).await;
-            medians.push(latency::measure(&connect, &console, changes, every).await.frame.percentile(50.0));
+            medians.push(latency::measure(&connect, &console, changes, period).await.frame.percentile(50.0));
         }
     }
     load.abort();
@@ -66,9 +66,9 @@ pub(super) async fn write_rate() -> Result<Vec<Row>, Box<dyn Error>> {
         write_rate::measure_without_console(&zookeeper.connect(), measurement_time() / 4).await;
     let console = seeded_zookeeper::console(&zookeeper.connect(), Budget::Default).await;
     console.wait_until_live(TIMEOUT).await;
-    let found = write_rate::measure(&zookeeper.connect(), &console, measurement_time()).await;
-    let lag = found.lag.percentile(99.0);
-    let (early, late) = found.memory.ok_or(super::NO_MEMORY_REPORT)?;
+    let result = write_rate::measure(&zookeeper.connect(), &console, measurement_time()).await;
+    let lag = result.lag.percentile(99.0);
+    let (early, late) = result.memory.ok_or(super::NO_MEMORY_REPORT)?;
     let growth = late as f64 / early as f64;
     Ok(vec![
         Row::new(
@@ -79,23 +79,23 @@ pub(super) async fn write_rate() -> Result<Vec<Row>, Box<dyn Error>> {
             format!(
                 "{} at {} a second (p50 {}), {:.2} cores",
                 format_millis(lag),
-                format_count(found.per_second as usize),
-                format_millis(found.lag.percentile(50.0)),
-                found.cores
+                format_count(result.per_second as usize),
+                format_millis(result.lag.percentile(50.0)),
+                result.cores
             ),
             "under 150 ms",
             lag < Duration::from_millis(150),
         )
         .with_reference(
             format!("{} a second without a console", format_count(without_console as usize)),
-            Some(found.per_second / without_console),
+            Some(result.per_second / without_console),
         ),
         Row::new(
             "the same: memory at the end, and after a fifth of the time",
             format!(
                 "{}; mirror complete after {}",
                 format_mebibytes(late),
-                format_seconds(found.caught_up_after)
+                format_seconds(result.caught_up_after)
             ),
             "no growth (at most 1.1)",
             growth <= 1.1,
@@ -107,16 +107,16 @@ pub(super) async fn write_rate() -> Result<Vec<Row>, Box<dyn Error>> {
 pub(super) async fn many_browsers() -> Result<Vec<Row>, Box<dyn Error>> {
     let Fixture { console, zookeeper } = seeded_zookeeper::start_empty().await?;
     let browsers = wait::env_count("ZOOSCOPE_BENCH_BROWSERS", 1_000) as usize;
-    let found =
+    let result =
         many_browsers::measure(&zookeeper.connect(), &console, browsers, 1_000, measurement_time() / 2).await;
     let what = format!("{} browsers on the list of locks, 1,000 changes a second", format_count(browsers));
-    let bytes = found.bytes_each.ok_or(super::NO_MEMORY_REPORT)?;
+    let bytes = result.bytes_per_browser.ok_or(super::NO_MEMORY_REPORT)?;
     Ok(vec![
         Row::new(
             format!("{what}: processor time"),
-            format!("{:.2} cores at {:.0} changes a second", found.cores, found.per_second),
+            format!("{:.2} cores at {:.0} changes a second", result.cores, result.per_second),
             "under 1 core",
-            found.cores < 1.0 && found.per_second >= 900.0,
+            result.cores < 1.0 && result.per_second >= 900.0,
         ),
         Row::new(
             format!("{what}: memory for each"),
@@ -128,13 +128,13 @@ pub(super) async fn many_browsers() -> Result<Vec<Row>, Box<dyn Error>> {
             format!("{what}: correct at the end, beside one that does not read"),
             format!(
                 "{} of {}; lag p50 {}, p99 {}",
-                found.correct_browsers,
+                result.correct_browsers,
                 browsers,
-                format_millis(found.lag.percentile(50.0)),
-                format_millis(found.lag.percentile(99.0))
+                format_millis(result.lag.percentile(50.0)),
+                format_millis(result.lag.percentile(99.0))
             ),
             "all",
-            found.converged_after.is_some(),
+            result.converged_after.is_some(),
         ),
     ])
 }

@@ -20,19 +20,19 @@ const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
 /// The fastest scan counts, for the console and for the reference.
 const SCANS: usize = 3;
 /// A cache is measured once, because it takes a minute.
-const SCANS_BESIDE_CACHE: usize = 5;
+const SCANS_PER_CACHE: usize = 5;
 const BYTES_PER_ZNODE: usize = 64;
 
 /// Compares the first scan with the caches of kazoo and Curator, without the start of the process.
 pub(super) async fn library_caches() -> Result<Vec<Row>, Box<dyn Error>> {
     let each = (znode_count() / 1_000).max(1);
-    let size = TreeSize { directories: 100, znodes_each: each, bytes_each: BYTES_PER_ZNODE };
+    let size = TreeSize { directories: 100, znodes_per_directory: each, data_bytes: BYTES_PER_ZNODE };
     let whole = SeededZooKeeper::start(size, 1_024).await?;
     let kazoo = caches::time_kazoo_cache(&whole.zookeeper.connect(), ROOT).await?;
     let mut rows = vec![compare_with_cache(&whole, "kazoo's TreeCache", kazoo, 200.0).await];
     drop(whole);
     let directories = (caches::CURATOR_MAX_ZNODES / each).clamp(1, 100);
-    let size = TreeSize { directories, znodes_each: each, bytes_each: BYTES_PER_ZNODE };
+    let size = TreeSize { directories, znodes_per_directory: each, data_bytes: BYTES_PER_ZNODE };
     let part = SeededZooKeeper::start(size, 1_024).await?;
     let curator = caches::time_curator_cache(&part.zookeeper.connect(), ROOT).await?;
     rows.push(compare_with_cache(&part, "Curator's CuratorCache", curator, 40.0).await);
@@ -43,12 +43,12 @@ async fn compare_with_cache(
     seeded: &SeededZooKeeper,
     name: &str,
     cache: caches::CacheTiming,
-    must: f64,
+    min_speedup: f64,
 ) -> Row {
     let TreeSize { directories, .. } = seeded.size;
     let leaves = seeded.size.leaf_count();
     let (mut took, mut started) = (Duration::MAX, Duration::MAX);
-    for _ in 0..SCANS_BESIDE_CACHE {
+    for _ in 0..SCANS_PER_CACHE {
         let scanned = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await;
         (took, started) = (took.min(scanned.scan_duration), started.min(scanned.since_start));
     }
@@ -57,8 +57,8 @@ async fn compare_with_cache(
     Row::new(
         format!("first scan of {} znodes, against {name}", format_count(leaves)),
         format!("{} ({} from the start of the process)", format_seconds(took), format_seconds(started)),
-        format!("{must} times faster"),
-        ratio >= must && cache.znodes == count,
+        format!("{min_speedup} times faster"),
+        ratio >= min_speedup && cache.znodes == count,
     )
     .with_reference(
         match cache.znodes {
@@ -75,7 +75,11 @@ async fn compare_with_cache(
 }
 
 pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
-    let size = TreeSize { directories: 1, znodes_each: znode_count() * 3 / 10, bytes_each: BYTES_PER_ZNODE };
+    let size = TreeSize {
+        directories: 1,
+        znodes_per_directory: znode_count() * 3 / 10,
+        data_bytes: BYTES_PER_ZNODE,
+    };
     let seeded = SeededZooKeeper::start(size, 2_048).await?;
     let walked = walk_in_own_process(&seeded)?;
     let scanned = scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await;
@@ -84,7 +88,7 @@ pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
         Row::new(
             format!(
                 "one directory of {} children, mirrored; reference: plain multi-reads",
-                format_count(size.znodes_each)
+                format_count(size.znodes_per_directory)
             ),
             format!("{}{}", format_seconds(scanned.since_start), if complete { "" } else { ", not whole" }),
             "mirrored",
@@ -98,7 +102,7 @@ pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
 }
 
 pub(super) async fn command_line() -> Result<Vec<Row>, Box<dyn Error>> {
-    let size = TreeSize { directories: 100, znodes_each: 1_000, bytes_each: BYTES_PER_ZNODE };
+    let size = TreeSize { directories: 100, znodes_per_directory: 1_000, data_bytes: BYTES_PER_ZNODE };
     let seeded = SeededZooKeeper::start(size, 1_024).await?;
     let mut times = [Vec::new(), Vec::new()];
     for _ in 0..9 {
@@ -115,14 +119,17 @@ pub(super) async fn command_line() -> Result<Vec<Row>, Box<dyn Error>> {
 }
 
 /// The rows that share one large tree.
-pub(super) async fn large_tree(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Row>, Box<dyn Error>> {
+pub(super) async fn large_tree(is_selected: impl Fn(&str) -> bool) -> Result<Vec<Row>, Box<dyn Error>> {
     let directories = (znode_count() / 1_000).clamp(20, 1_000);
-    let size =
-        TreeSize { directories, znodes_each: znode_count() / directories, bytes_each: BYTES_PER_ZNODE };
+    let size = TreeSize {
+        directories,
+        znodes_per_directory: znode_count() / directories,
+        data_bytes: BYTES_PER_ZNODE,
+    };
     let seeded = SeededZooKeeper::start(size, HEAP_MIB).await?;
     let count = format_count(size.leaf_count());
     let mut rows = Vec::new();
-    if is_wanted("scan") {
+    if is_selected("scan") {
         let (mut took, mut unlimited, mut walked) = (Duration::MAX, Duration::MAX, Duration::MAX);
         for _ in 0..SCANS {
             walked = walked.min(walk_in_own_process(&seeded)?);
@@ -143,22 +150,22 @@ pub(super) async fn large_tree(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<R
             ));
         }
     }
-    if is_wanted("rescan") {
+    if is_selected("rescan") {
         rows.push(rescan_row(&rescan::measure(&seeded, SCAN_TIMEOUT).await, &count));
     }
-    if is_wanted("search") {
+    if is_selected("search") {
         rows.extend(search_rows(&seeded, &count).await);
     }
-    if is_wanted("impact") {
-        let scan_impact::ScanImpact { without_console: alone, during_scan: beside, scan_duration: scan } =
+    if is_selected("impact") {
+        let scan_impact::ScanImpact { without_console: baseline, during_scan: during, scan_duration: scan } =
             scan_impact::measure(&seeded, measurement_time() / 2).await;
-        for (name, beside, alone) in
-            [("reads", beside.reads, alone.reads), ("writes", beside.writes, alone.writes)]
+        for (name, during, baseline) in
+            [("reads", during.reads, baseline.reads), ("writes", during.writes, baseline.writes)]
         {
             let scanned = format!("during scans of {count} znodes ({} each)", format_seconds(scan));
             let what = |percentile| format!("another client's {name}, {percentile}, {scanned}");
             let [median, slow] =
-                [50.0, 99.0].map(|percent| (beside.percentile(percent), alone.percentile(percent)));
+                [50.0, 99.0].map(|percent| (during.percentile(percent), baseline.percentile(percent)));
             rows.push(duration_row(what("p50"), median.0, median.1, 1.2, format_millis));
             let is_short = slow.0 < Duration::from_millis(5);
             rows.push(
@@ -167,7 +174,7 @@ pub(super) async fn large_tree(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<R
             );
         }
     }
-    if is_wanted("memory") {
+    if is_selected("memory") {
         rows.extend(memory_rows(&seeded, &count).await?);
     }
     Ok(rows)
@@ -245,8 +252,8 @@ async fn time_search(console: &Console, query: &str) -> (Duration, u64) {
     let started = Instant::now();
     let (mut after, mut searched) = (String::new(), 0);
     loop {
-        let address = format!("/clusters/{CLUSTER}/search?q={query}{after}");
-        let page: SearchPage = console.get_json(&address).await;
+        let url = format!("/clusters/{CLUSTER}/search?q={query}{after}");
+        let page: SearchPage = console.get_json(&url).await;
         searched += page.searched;
         match page.next.filter(|_| page.items.is_empty()) {
             Some(next) => after = format!("&after={}", encode_query(next.as_str())),
@@ -264,17 +271,17 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
     let console = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await.console;
     let full = memory::wait_until_stable(&console, SCAN_TIMEOUT / 10).await.ok_or(super::NO_MEMORY_REPORT)?;
     let each = full as f64 / size.leaf_count() as f64;
-    let left = size.znodes_each / 100;
+    let left = size.znodes_per_directory / 100;
     seeded.delete_all_but(left).await;
-    let rest = (size.directories * left + size.directories) as u64;
+    let remaining = (size.directories * left + size.directories) as u64;
     harness::eventually("the tree has become smaller", SCAN_TIMEOUT, async || {
         let znodes = console.cluster_info().await.info.znodes;
         // ZooKeeper's own znodes are included.
-        if (rest..rest + 20).contains(&znodes) { Ok(()) } else { Err(znodes) }
+        if (remaining..remaining + 20).contains(&znodes) { Ok(()) } else { Err(znodes) }
     })
     .await;
     let after = memory::wait_until_stable(&console, SCAN_TIMEOUT / 5).await.ok_or(super::NO_MEMORY_REPORT)?;
-    let back = full.saturating_sub(after) as f64 / full.saturating_sub(base).max(1) as f64;
+    let freed = full.saturating_sub(after) as f64 / full.saturating_sub(base).max(1) as f64;
     Ok(vec![
         Row::new(
             format!("memory for {count} znodes with {BYTES_PER_ZNODE} bytes of data each"),
@@ -285,9 +292,9 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
         .with_reference(format!("{} for an empty tree", format_mebibytes(base)), None),
         Row::new(
             "memory after 99 % of them are deleted",
-            format!("{} ({:.0} % freed)", format_mebibytes(after), back * 100.0),
+            format!("{} ({:.0} % freed)", format_mebibytes(after), freed * 100.0),
             "at least 90 % freed",
-            back >= 0.9,
+            freed >= 0.9,
         )
         .with_reference(format!("{} before", format_mebibytes(full)), None),
     ])
@@ -302,9 +309,9 @@ fn walk_in_own_process(seeded: &SeededZooKeeper) -> Result<Duration, Box<dyn Err
     let mut words = text.split_whitespace();
     let took: f64 = words.next().ok_or("the process printed nothing")?.parse()?;
     let znodes: usize = words.next().ok_or("the process printed only one number")?.parse()?;
-    let planted = seeded.size.leaf_count() + seeded.size.directories + 1;
-    if znodes != planted {
-        return Err(format!("the process read {znodes} of {planted} znodes").into());
+    let expected = seeded.size.leaf_count() + seeded.size.directories + 1;
+    if znodes != expected {
+        return Err(format!("the process read {znodes} of {expected} znodes").into());
     }
     Ok(Duration::from_secs_f64(took))
 }

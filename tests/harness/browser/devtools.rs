@@ -7,20 +7,20 @@ use crate::HTTP;
 
 /// Runs before the scripts of every page.
 const RECORD_CSP_VIOLATIONS: &str = "
-    window.forbidden = [];
-    document.addEventListener('securitypolicyviolation', event => window.forbidden.push(
+    window.cspViolations = [];
+    document.addEventListener('securitypolicyviolation', event => window.cspViolations.push(
         `${event.effectiveDirective}: ${event.blockedURI} ${event.sample} at ${location.pathname}`));";
 
 const READ_STORAGE: &str = "
     (async () => {
-        const kept = {
+        const stored = {
             local: {...localStorage}, session: {...sessionStorage}, cookie: document.cookie, state: history.state,
             address: location.href, referrer: document.referrer, name: window.name,
-            databases: (await indexedDB.databases()).map(one => one.name),
+            databases: (await indexedDB.databases()).map(database => database.name),
             caches: window.caches ? await caches.keys() : [],
             workers: navigator.serviceWorker ? (await navigator.serviceWorker.getRegistrations()).length : 0,
         };
-        return JSON.stringify(kept);
+        return JSON.stringify(stored);
     })().then(done, error => done(`failed: ${error}`));";
 
 impl Browser {
@@ -32,7 +32,7 @@ impl Browser {
 
     /// Violations of the content security policy on the current page.
     pub async fn csp_violations(&self) -> Vec<String> {
-        self.script_as("return window.forbidden").await
+        self.script_as("return window.cspViolations").await
     }
 
     /// The new network events of the DevTools protocol. Needs [`BrowserOptions::record_network`].

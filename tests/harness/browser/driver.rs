@@ -10,7 +10,7 @@ use zooscope_demo::child::Child;
 use crate::requirements::{MissingRequirement, find_program};
 use crate::wait::wait_for_output;
 
-const START_LIMIT: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Killed on drop, together with its browsers.
 #[derive(Debug)]
@@ -24,12 +24,12 @@ pub(super) struct Driver {
 
 impl Driver {
     pub(super) async fn start() -> Result<Self, MissingRequirement> {
-        let cure = "Debian: `apt install chromium chromium-driver`";
-        let chromedriver = find_program("ZOOSCOPE_CHROMEDRIVER", &["chromedriver"], cure)?;
+        let hint = "Debian: `apt install chromium chromium-driver`";
+        let chromedriver = find_program("ZOOSCOPE_CHROMEDRIVER", &["chromedriver"], hint)?;
         let chromium = find_program(
             "ZOOSCOPE_CHROMIUM",
             &["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"],
-            cure,
+            hint,
         )?;
         let directory = tempfile::Builder::new().prefix("zooscope-browser-").tempdir().expect("a directory");
         let log = File::create(directory.path().join("chromedriver.log")).expect("a log file");
@@ -38,7 +38,7 @@ impl Driver {
         // Chromium writes to its home directory.
         command.env("HOME", directory.path()).env("TMPDIR", directory.path());
         let mut child = Child::spawn_in(&mut command, directory.path()).expect("chromedriver starts");
-        let port = wait_for_output(&mut child, START_LIMIT, |line| {
+        let port = wait_for_output(&mut child, START_TIMEOUT, |line| {
             line.rsplit_once("successfully on port ")?.1.trim_end_matches('.').parse().ok()
         });
         let port = port.await.expect("chromedriver reports its port");

@@ -17,7 +17,7 @@ pub struct Frames {
     pub median: f64,
     pub longest: f64,
     pub over_50_ms: usize,
-    /// Tasks of the page that took over 50 ms. A late frame without one waited for a processor.
+    /// Tasks of the page that durations over 50 ms. A late frame without one waited for a processor.
     pub long_tasks: usize,
 }
 
@@ -27,43 +27,43 @@ impl Browser {
         // The frame has been drawn when the task after its animation callbacks runs.
         let script = "
             const read = () => EXPRESSION;
-            const asked = new Set();
+            const seen = new Set();
             const shown = window.shownAt = new Map();
-            const look = () => {
+            const check = () => {
                 const value = read();
-                if (value === null || asked.has(value)) return;
-                asked.add(value);
+                if (value === null || seen.has(value)) return;
+                seen.add(value);
                 requestAnimationFrame(() => setTimeout(() => shown.set(value, Date.now())));
             };
             const all = { subtree: true, childList: true, characterData: true, attributes: true };
-            new MutationObserver(look).observe(document.body, all);
-            look();";
+            new MutationObserver(check).observe(document.body, all);
+            check();";
         self.script(&script.replace("EXPRESSION", expression)).await;
         Stopwatch(self)
     }
 
-    /// Runs `each`, a JavaScript statement, before each frame.
-    pub async fn measure_frames(&self, span: Duration, each: &str) -> Frames {
+    /// Runs `statement`, a JavaScript statement, before each frame.
+    pub async fn measure_frames(&self, span: Duration, statement: &str) -> Frames {
         // A script may run for 30 seconds only, so the result is fetched later.
-        let begin = format!(
-            "window.pace = {{ took: [], long: 0, last: performance.now(), end: performance.now() + {} }}; \
-             new PerformanceObserver(list => window.pace.long += list.getEntries().length).observe({{ type: 'longtask' }}); \
-             const step = now => {{ const pace = window.pace; pace.took.push(now - pace.last); pace.last = now; {each}; \
-             if (now < pace.end) requestAnimationFrame(step); else pace.over = true; }}; \
-             requestAnimationFrame(now => {{ window.pace.last = now; requestAnimationFrame(step); }});",
+        let script = format!(
+            "window.timing = {{ durations: [], long: 0, last: performance.now(), end: performance.now() + {} }}; \
+             new PerformanceObserver(list => window.timing.long += list.getEntries().length).observe({{ type: 'longtask' }}); \
+             const step = now => {{ const timing = window.timing; timing.durations.push(now - timing.last); timing.last = now; {statement}; \
+             if (now < timing.end) requestAnimationFrame(step); else timing.done = true; }}; \
+             requestAnimationFrame(now => {{ window.timing.last = now; requestAnimationFrame(step); }});",
             span.as_millis()
         );
-        self.script(&begin).await;
+        self.script(&script).await;
         tokio::time::sleep(span).await;
-        self.wait_for_script("return window.pace.over", json!(true)).await;
-        let mut took: Vec<f64> = self.script_as("return window.pace.took").await;
-        took.sort_by(f64::total_cmp);
+        self.wait_for_script("return window.timing.done", json!(true)).await;
+        let mut durations: Vec<f64> = self.script_as("return window.timing.durations").await;
+        durations.sort_by(f64::total_cmp);
         Frames {
-            long_tasks: self.script_as("return window.pace.long").await,
-            count: took.len(),
-            median: took.get(took.len() / 2).copied().unwrap_or_default(),
-            longest: took.last().copied().unwrap_or_default(),
-            over_50_ms: took.iter().filter(|took| **took > 50.0).count(),
+            long_tasks: self.script_as("return window.timing.long").await,
+            count: durations.len(),
+            median: durations.get(durations.len() / 2).copied().unwrap_or_default(),
+            longest: durations.last().copied().unwrap_or_default(),
+            over_50_ms: durations.iter().filter(|durations| **durations > 50.0).count(),
         }
     }
 

@@ -29,11 +29,11 @@ fn axe_core() -> Result<String, MissingRequirement> {
 impl Browser {
     /// Repeats a check until it succeeds, and returns its result.
     pub async fn wait_for<T, R: Debug>(&self, what: &str, mut check: impl AsyncFnMut() -> Result<T, R>) -> T {
-        let end = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match check().await {
                 Ok(found) => return found,
-                Err(found) if Instant::now() > end => {
+                Err(found) if Instant::now() > deadline => {
                     self.fail(&format!("timed out waiting until {what}; last value: {found:?}")).await;
                 }
                 Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
@@ -120,10 +120,10 @@ impl Browser {
         }
     }
 
-    pub async fn wait_until_enabled(&self, selector: &str, wanted: bool) {
+    pub async fn wait_until_enabled(&self, selector: &str, expected: bool) {
         self.find(selector).await;
         let read = async || self.is_enabled(selector).await;
-        self.wait_for_value(&format!("`enabled` of {selector}"), wanted, read).await;
+        self.wait_for_value(&format!("`enabled` of {selector}"), expected, read).await;
     }
 
     /// The problems that axe-core finds, one line for each element. Empty if axe-core is not installed.

@@ -52,14 +52,14 @@ pub(super) async fn spawn(
     command.env("ZOOSCOPE_FAILPOINTS", directory);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log.expect("a log file"));
     let mut child = Child::spawn_in(&mut command, directory).expect("the console starts");
-    let address = wait_for_output(&mut child, START_TIMEOUT, |line| {
-        line.strip_prefix("listening on ").map(|address| address.trim().to_owned())
+    let url = wait_for_output(&mut child, START_TIMEOUT, |line| {
+        line.strip_prefix("listening on ").map(|url| url.trim().to_owned())
     });
-    let Some(address) = address.await else {
+    let Some(url) = url.await else {
         let log = std::fs::read_to_string(directory.join("console.log")).unwrap_or_default();
         panic!("the console does not listen; its log:\n{log}");
     };
-    (child, address)
+    (child, url)
 }
 
 /// Runs the console until it exits. Returns the exit code and the output, standard output first.

@@ -52,14 +52,14 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
     }
     let test = std::env::current_exe()?;
     let profile = test.parent().and_then(Path::parent).ok_or(io::ErrorKind::NotFound)?;
-    let place = profile.join(format!("curator-peer-{:016x}", hasher.finish()));
-    if place.is_dir() {
-        return Ok(place);
+    let classes = profile.join(format!("curator-peer-{:016x}", hasher.finish()));
+    if classes.is_dir() {
+        return Ok(classes);
     }
-    let building = tempfile::Builder::new().prefix("curator-peer-").tempdir_in(profile)?;
+    let temporary = tempfile::Builder::new().prefix("curator-peer-").tempdir_in(profile)?;
     let output = Command::new(javac)
         .args(["-nowarn", "-d"])
-        .arg(building.path())
+        .arg(temporary.path())
         .arg("-cp")
         .arg(libraries)
         .args(&sources)
@@ -68,9 +68,9 @@ fn compile_classes(javac: &Path, libraries: &OsString) -> io::Result<PathBuf> {
         return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned()));
     }
     // Another test may have been faster.
-    match fs::rename(building.path(), &place) {
-        Err(error) if !place.is_dir() => Err(error),
-        _ => Ok(place),
+    match fs::rename(temporary.path(), &classes) {
+        Err(error) if !classes.is_dir() => Err(error),
+        _ => Ok(classes),
     }
 }
 
@@ -91,8 +91,8 @@ pub(crate) fn library_path() -> Result<OsString, MissingRequirement> {
         "slf4j-simple",
     ];
     let jars = jars.map(|jar| PathBuf::from(format!("/usr/share/java/{jar}.jar")));
-    if let Some(absent) = jars.iter().find(|jar| !jar.is_file()) {
-        return Err(MissingRequirement::new(absent.display().to_string(), INSTALL_HINT));
+    if let Some(missing) = jars.iter().find(|jar| !jar.is_file()) {
+        return Err(MissingRequirement::new(missing.display().to_string(), INSTALL_HINT));
     }
     Ok(std::env::join_paths(jars).expect("paths without a colon"))
 }

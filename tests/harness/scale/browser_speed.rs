@@ -15,7 +15,7 @@ const LOCKS_ROOT: &str = "/many";
 const SCROLL_STEP: u32 = 96;
 
 #[derive(Debug, Clone)]
-pub struct LargeDirectory {
+pub struct DirectoryTiming {
     /// From the key press until the children are shown, in milliseconds.
     pub opened: f64,
     pub scrolled: Frames,
@@ -26,10 +26,10 @@ pub async fn open_large_directory(
     browser: &Browser,
     directory: &str,
     span: Duration,
-) -> LargeDirectory {
+) -> DirectoryTiming {
     let parent = directory.rsplit_once('/').map_or("/", |(parent, _)| parent);
     open_screen(browser, console, &format!("tree?path={parent}")).await;
-    let arrow = |path: &str| {
+    let expand = |path: &str| {
         format!(
             "document.querySelector('[data-testid=tree-row][data-path=\"{path}\"]')\
              .dispatchEvent(new KeyboardEvent('keydown', {{key: 'ArrowRight', bubbles: true}}))"
@@ -38,18 +38,18 @@ pub async fn open_large_directory(
     let row = |path: &str| format!("[data-testid=tree-row][data-path=\"{path}\"]");
     browser.find(&row(parent)).await;
     if browser.count(&row(directory)).await == 0 {
-        browser.script(&arrow(parent)).await;
+        browser.script(&expand(parent)).await;
     }
     browser.find(&row(directory)).await;
     let children = format!(
         "document.querySelectorAll('[data-testid=tree-row][data-path^=\"{directory}/\"]').length >= 5"
     );
-    let opened = browser.time_until(&arrow(directory), &children).await;
+    let opened = browser.time_until(&expand(directory), &children).await;
     let list = "(() => { let at = document.querySelector('[data-testid=tree-row]'); \
                 while (at && at.scrollHeight <= at.clientHeight + 1) at = at.parentElement; return at; })()";
     browser.script(&format!("window.list = {list}")).await;
     let scrolled = browser.measure_frames(span, &format!("window.list.scrollTop += {SCROLL_STEP}")).await;
-    LargeDirectory { opened, scrolled }
+    DirectoryTiming { opened, scrolled }
 }
 
 pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Client {
@@ -80,7 +80,7 @@ pub async fn time_cold_load(console: &Console, browser: &Browser, count: usize) 
 }
 
 #[derive(Debug, Clone)]
-pub struct BusyList {
+pub struct BusyListResult {
     pub per_second: f64,
     pub frames: Frames,
     /// Bytes after a fifth of the time, and at the end.
@@ -93,7 +93,7 @@ pub async fn watch_busy_list(
     browser: &Browser,
     rate: usize,
     span: Duration,
-) -> BusyList {
+) -> BusyListResult {
     let mut locks = ContendedLocks::create(connect).await;
     open_screen(browser, console, "locks").await;
     browser.find("[data-testid=lock-row]").await;
@@ -111,7 +111,7 @@ pub async fn watch_busy_list(
         (frames, (before, browser.heap_bytes().await))
     };
     let (per_second, (frames, heap)) = tokio::join!(handing_over, measuring);
-    BusyList { per_second, frames, heap }
+    BusyListResult { per_second, frames, heap }
 }
 
 async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
@@ -121,26 +121,26 @@ async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
 
 /// Compressed with brotli, without fonts and images.
 pub async fn site_size(console: &Console) -> u64 {
-    let packed = async |path: &str| {
+    let compressed_size = async |path: &str| {
         let reply =
             HTTP.get(console.url(path)).header("accept-encoding", "br").send().await.expect("a response");
         reply.bytes().await.expect("a body").len() as u64
     };
-    let plain = async |path: &str| {
+    let get_text = async |path: &str| {
         let reply = HTTP.get(console.url(path)).send().await.expect("a response");
         reply.text().await.expect("a body")
     };
-    let mut size = packed("/").await;
-    let mut seen = vec![plain("/").await];
-    let mut known = std::collections::BTreeSet::new();
-    while let Some(text) = seen.pop() {
+    let mut size = compressed_size("/").await;
+    let mut unparsed = vec![get_text("/").await];
+    let mut counted = std::collections::BTreeSet::new();
+    while let Some(text) = unparsed.pop() {
         for path in text.split(['"', '\'', '(', ')', '`']).filter(|part| part.starts_with("/assets/")) {
-            if path.ends_with(".woff2") || path.ends_with(".svg") || !known.insert(path.to_owned()) {
+            if path.ends_with(".woff2") || path.ends_with(".svg") || !counted.insert(path.to_owned()) {
                 continue;
             }
-            size += packed(path).await;
+            size += compressed_size(path).await;
             if path.ends_with(".js") {
-                seen.push(plain(path).await);
+                unparsed.push(get_text(path).await);
             }
         }
     }

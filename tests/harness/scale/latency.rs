@@ -22,18 +22,18 @@ pub struct Latency {
 }
 
 /// Adds and removes one waiter at a time.
-pub async fn measure(connect: &str, console: &Console, changes: usize, every: Duration) -> Latency {
+pub async fn measure(connect: &str, console: &Console, changes: usize, period: Duration) -> Latency {
     let writer = seeded_zookeeper::client(connect).await;
     writer.mkdir(LOCK, &PERSISTENT).await.expect("the directory is made");
     create_contender(&writer, 0).await;
     let mut stream = StreamClient::open(console).await;
     let view = View::Lock { path: ZnodePath::parse(LOCK).expect("a path") };
     let id = stream.subscribe(view).await;
-    let shows = |content: &Content, there: usize| match content {
-        Content::Lock(detail) => detail.holders.len() + detail.waiters.len() == there,
+    let has_members = |content: &Content, members: usize| match content {
+        Content::Lock(detail) => detail.holders.len() + detail.waiters.len() == members,
         _ => false,
     };
-    stream.wait_for(id, "the lock is shown", |content| shows(content, 1)).await;
+    stream.wait_for(id, "the lock is shown", |content| has_members(content, 1)).await;
 
     // There is only one change at a time.
     let (event_sender, mut events) = mpsc::channel(16);
@@ -56,9 +56,9 @@ pub async fn measure(connect: &str, console: &Console, changes: usize, every: Du
         loop {
             stream.next().await;
             let content = stream.content(id).expect("the view has content");
-            let now = if shows(content, 2) { 2 } else { 1 };
-            if now != shown {
-                shown = now;
+            let count = if has_members(content, 2) { 2 } else { 1 };
+            if count != shown {
+                shown = count;
                 if frame_sender.send(Instant::now()).await.is_err() {
                     return;
                 }
@@ -67,7 +67,7 @@ pub async fn measure(connect: &str, console: &Console, changes: usize, every: Du
     });
 
     let (mut frame, mut watch) = (Vec::new(), Vec::new());
-    let mut ticks = interval(every);
+    let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for change in 0..changes {
         ticks.tick().await;

@@ -36,7 +36,7 @@ pub struct BrowserLoad {
     pub per_second: f64,
     pub cores: f64,
     /// Resident memory of the console for each browser, in bytes.
-    pub bytes_each: Option<u64>,
+    pub bytes_per_browser: Option<u64>,
     /// From the reply to a change until the new holder is shown.
     pub lag: Quantiles,
     /// Time after the last change until all browsers were correct. `None` if some were not within [`SETTLE_TIME`].
@@ -82,14 +82,15 @@ pub async fn measure(
                     }
                     let Some(Content::Locks(list)) = stream.content(id) else { continue };
                     last = Instant::now();
-                    let now = holders(list);
+                    let current = holders(list);
                     let committed = committed.lock();
-                    let new_holders = now.iter().filter(|(path, holder)| shown.get(*path) != Some(holder));
+                    let new_holders =
+                        current.iter().filter(|(path, holder)| shown.get(*path) != Some(holder));
                     for commit in new_holders.filter_map(|(_, holder)| committed.get(holder)) {
                         lags.lock().push(last.saturating_duration_since(*commit));
                     }
                     drop(committed);
-                    shown = now;
+                    shown = current;
                 }
             });
         } else {
@@ -104,10 +105,11 @@ pub async fn measure(
         let committed = committed.clone();
         let runtime = tokio::runtime::Handle::current();
         std::thread::spawn(move || {
-            let own = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            let thread_runtime =
+                tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
             // The sessions belong to the outer runtime.
             let _entered = runtime.enter();
-            let changes = own.block_on(locks.hand_over_locks(rate, span, &committed));
+            let changes = thread_runtime.block_on(locks.hand_over_locks(rate, span, &committed));
             (locks, changes)
         })
     };
@@ -127,19 +129,19 @@ pub async fn measure(
     stop.send_replace(true);
     let (mut correct, mut last) = (0, ended);
     while let Some(browser) = tasks.join_next().await {
-        let (shown, at) = browser.expect("a browser");
+        let (shown, updated_at) = browser.expect("a browser");
         correct += usize::from(shown == expected);
-        last = last.max(at);
+        last = last.max(updated_at);
     }
     drop(stalled);
     let lag = Quantiles::of(lags.lock().clone());
-    let bytes_each = before
+    let bytes_per_browser = before
         .zip(after)
         .map(|(before, after)| after.saturating_sub(before) * 1_024 / browsers.max(1) as u64);
     BrowserLoad {
         per_second: changes as f64 / took,
         cores,
-        bytes_each,
+        bytes_per_browser,
         lag,
         converged_after: (correct == browsers).then(|| last - ended),
         correct_browsers: correct,
@@ -159,10 +161,10 @@ struct FrameCache {
 /// Stores frames and decodes them at the end. Otherwise the test program itself would be measured.
 async fn collect_frames(
     mut stream: StreamClient,
-    kept: SharedFrames,
+    cache: SharedFrames,
     mut stopped: watch::Receiver<bool>,
 ) -> (Holders, Instant) {
-    let mut own: Vec<Arc<[u8]>> = Vec::new();
+    let mut received_frames: Vec<Arc<[u8]>> = Vec::new();
     let mut last = Instant::now();
     loop {
         let message = tokio::select! {
@@ -173,22 +175,22 @@ async fn collect_frames(
             // Only snapshots and deltas are stored.
             Message::Binary(bytes) if matches!(bytes.first(), Some(1 | 2)) => {
                 last = Instant::now();
-                let mut kept = kept.lock();
-                let known = kept.frames.get(bytes.as_slice()).cloned();
+                let mut cache = cache.lock();
+                let known = cache.frames.get(bytes.as_slice()).cloned();
                 let frame = known.unwrap_or_else(|| Arc::from(bytes.as_slice()));
-                kept.frames.insert(frame.clone());
-                own.push(frame);
+                cache.frames.insert(frame.clone());
+                received_frames.push(frame);
             }
             _ => drop(stream.decode(&message).await),
         }
     }
-    let key: Vec<usize> = own.iter().map(|frame| frame.as_ptr().addr()).collect();
-    if let Some(shown) = kept.lock().shown.get(&key) {
+    let key: Vec<usize> = received_frames.iter().map(|frame| frame.as_ptr().addr()).collect();
+    if let Some(shown) = cache.lock().shown.get(&key) {
         return (shown.clone(), last);
     }
     let mut replica = Replica::default();
     let (id, _) = replica.subscribe(CLUSTER, view());
-    for frame in own {
+    for frame in received_frames {
         let frame: ServerFrame = Codec::Postcard.decode(&Message::Binary(frame.to_vec())).expect("a frame");
         let received = replica.receive(frame);
         assert!(matches!(received, Received::Changed(_)), "no frame is missing: {received:?}");
@@ -197,7 +199,7 @@ async fn collect_frames(
         Some(Content::Locks(list)) => holders(list),
         _ => Holders::new(),
     };
-    kept.lock().shown.insert(key, shown.clone());
+    cache.lock().shown.insert(key, shown.clone());
     (shown, last)
 }
 

@@ -16,9 +16,9 @@ pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64
     let mut since = Instant::now();
     while since.elapsed() < STABLE_TIME && Instant::now() < end {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        let now = console.resident_kib()?;
-        if now + MIN_DECREASE_KIB < lowest {
-            (lowest, since) = (now, Instant::now());
+        let current = console.resident_kib()?;
+        if current + MIN_DECREASE_KIB < lowest {
+            (lowest, since) = (current, Instant::now());
         }
     }
     console.resident_kib().map(|kib| kib * 1_024)

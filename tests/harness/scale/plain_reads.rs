@@ -8,7 +8,7 @@ use futures::stream::FuturesUnordered;
 use zookeeper_client::{Client, MultiReadResult};
 
 /// Reads in one request.
-const BATCH: usize = 1_000;
+const BATCH_SIZE: usize = 1_000;
 const IN_FLIGHT: usize = 4;
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -32,9 +32,11 @@ pub async fn walk(client: &Client, root: &str) -> WalkResult {
             // Listings are few and large, so each has a request of its own.
             let count = match pending.front() {
                 Some(PendingRead::Children(_)) => 1,
-                _ => {
-                    pending.iter().take(BATCH).take_while(|next| matches!(next, PendingRead::Data(_))).count()
-                }
+                _ => pending
+                    .iter()
+                    .take(BATCH_SIZE)
+                    .take_while(|next| matches!(next, PendingRead::Data(_)))
+                    .count(),
             };
             let batch: Vec<PendingRead> = pending.drain(..count).collect();
             in_flight.push(async move {

@@ -36,9 +36,9 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     console.wait_until_live(limit).await;
     let client = seeded.client().await;
     let mut stream = StreamClient::open(&console).await;
-    let mut screens = Vec::new();
+    let mut views = Vec::new();
     for directory in 0..CHANGES.iter().sum::<usize>() + 3 {
-        screens.push(stream.load(children_view(directory)).await);
+        views.push(stream.load(children_view(directory)).await);
     }
     let znodes = console.cluster_info().await.info.znodes;
 
@@ -48,15 +48,15 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
         if status == ClusterStatus::Stale { Ok(()) } else { Err(status) }
     })
     .await;
-    let [data, more, less] = CHANGES;
-    for directory in 0..data {
+    let [changed, created, deleted] = CHANGES;
+    for directory in 0..changed {
         client.set_data(&TreeSize::leaf(directory, 0), b"changed", None).await.expect("a write");
     }
-    for directory in data..data + more {
+    for directory in changed..changed + created {
         let path = format!("{}/more", TreeSize::directory(directory));
         client.create(&path, b"", &PERSISTENT).await.expect("a creation");
     }
-    for directory in data + more..data + more + less {
+    for directory in changed + created..changed + created + deleted {
         client.delete(&TreeSize::leaf(directory, 0), None).await.expect("a deletion");
     }
     proxy.heal();
@@ -64,22 +64,21 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     console.wait_until_live(limit).await;
     let live = start.elapsed();
 
-    let mut frames = vec![0; screens.len()];
-    while let Ok(received) = timeout(Duration::from_secs(2), next_changed_screen(&mut stream, &screens)).await
-    {
+    let mut frames = vec![0; views.len()];
+    while let Ok(received) = timeout(Duration::from_secs(2), next_changed_screen(&mut stream, &views)).await {
         frames[received] += 1;
     }
-    memory::wait_for_znodes(&console, znodes + more as u64 - less as u64, Duration::from_secs(1)).await;
-    let unchanged = frames.split_off(data + more + less);
+    memory::wait_for_znodes(&console, znodes + created as u64 - deleted as u64, Duration::from_secs(1)).await;
+    let unchanged = frames.split_off(changed + created + deleted);
     let page: JournalPage = console.get_json(&format!("/clusters/{CLUSTER}/events?limit=1000")).await;
     let gap = page.events.iter().rev().find(|event| event.kind == EventKind::Gap);
     let reported = gap.and_then(|gap| number_before(gap.note.as_deref()?, " znodes differ"));
-    for (directory, id) in screens.iter().enumerate().take(data + more + less) {
+    for (directory, id) in views.iter().enumerate().take(changed + created + deleted) {
         let Some(Content::Children(list)) = stream.content(*id) else { panic!("a directory is shown") };
         let correct = match directory {
-            _ if directory < data => list.rows.iter().any(|row| row.data_length == 7),
-            _ if directory < data + more => list.total as usize == seeded.size.znodes_each + 1,
-            _ => list.total as usize == seeded.size.znodes_each - 1,
+            _ if directory < changed => list.rows.iter().any(|row| row.data_length == 7),
+            _ if directory < changed + created => list.total as usize == seeded.size.znodes_per_directory + 1,
+            _ => list.total as usize == seeded.size.znodes_per_directory - 1,
         };
         assert!(correct, "directory {directory} shows its change");
     }
@@ -96,12 +95,12 @@ fn children_view(directory: usize) -> View {
     View::Children(ChildRange::first(path, 2_000))
 }
 
-async fn next_changed_screen(stream: &mut StreamClient, screens: &[SubscriptionId]) -> usize {
+async fn next_changed_screen(stream: &mut StreamClient, views: &[SubscriptionId]) -> usize {
     loop {
         if let zooscope_protocol::replica::Received::Changed(id) = stream.next().await
-            && let Some(screen) = screens.iter().position(|its| *its == id)
+            && let Some(index) = views.iter().position(|view| *view == id)
         {
-            return screen;
+            return index;
         }
     }
 }

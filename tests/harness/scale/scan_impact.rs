@@ -44,32 +44,32 @@ pub async fn measure(seeded: &SeededZooKeeper, span: Duration) -> ScanImpact {
     let rounds = async {
         // Let the server warm up.
         tokio::time::sleep(span / 4).await;
-        let (mut scans, mut scanned) = (0, Duration::ZERO);
+        let (mut scans, mut scan_time) = (0, Duration::ZERO);
         for round in 1..=ROUNDS {
             phase.set(Phase::WithoutConsole);
             tokio::time::sleep(span / ROUNDS).await;
             phase.set(Phase::Idle);
-            while scanned < span * round / ROUNDS {
+            while scan_time < span * round / ROUNDS {
                 let console = seeded.console(Budget::Default).await;
                 console.lower_priority();
-                let began = Instant::now();
+                let start = Instant::now();
                 phase.set(Phase::DuringScan);
                 console.wait_until_live(Duration::from_secs(600)).await;
                 phase.set(Phase::Idle);
-                scanned += began.elapsed();
+                scan_time += start.elapsed();
                 scans += 1;
             }
         }
         stop.cancel();
-        scanned / scans
+        scan_time / scans
     };
     let (samples, scan) = tokio::join!(measure_requests(&client, &stop, &phase), rounds);
     let latency = |phase| {
-        let of = |write| {
-            let fits = samples.iter().filter(|sample| (sample.phase, sample.write) == (phase, write));
-            Quantiles::of(fits.map(|sample| sample.took).collect())
+        let quantiles = |write| {
+            let matching = samples.iter().filter(|sample| (sample.phase, sample.write) == (phase, write));
+            Quantiles::of(matching.map(|sample| sample.took).collect())
         };
-        Latency { reads: of(false), writes: of(true) }
+        Latency { reads: quantiles(false), writes: quantiles(true) }
     };
     ScanImpact {
         without_console: latency(Phase::WithoutConsole),

@@ -12,7 +12,7 @@ use crate::{Console, Fixture, TIMEOUT};
 
 pub const ROOT: &str = "/tree";
 /// Writes in one transaction.
-const BATCH: usize = 1_000;
+const BATCH_SIZE: usize = 1_000;
 const SESSIONS: usize = 2;
 const IN_FLIGHT_PER_SESSION: usize = 3;
 
@@ -20,8 +20,8 @@ const IN_FLIGHT_PER_SESSION: usize = 3;
 #[derive(Debug, Clone, Copy)]
 pub struct TreeSize {
     pub directories: usize,
-    pub znodes_each: usize,
-    pub bytes_each: usize,
+    pub znodes_per_directory: usize,
+    pub data_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -42,7 +42,7 @@ pub enum Budget {
 impl TreeSize {
     /// Without the directories.
     pub fn leaf_count(&self) -> usize {
-        self.directories * self.znodes_each
+        self.directories * self.znodes_per_directory
     }
 
     pub fn directory(number: usize) -> String {
@@ -75,17 +75,17 @@ impl SeededZooKeeper {
         let client = seeded.client().await;
         let mut paths = vec![ROOT.to_owned()];
         paths.extend((0..size.directories).map(TreeSize::directory));
-        for batch in paths.chunks(BATCH) {
+        for batch in paths.chunks(BATCH_SIZE) {
             create(&client, batch, b"").await;
         }
-        let data = vec![b'x'; size.bytes_each];
+        let data = vec![b'x'; size.data_bytes];
         seeded.in_batches(0, async |client, paths| create(client, &paths, &data).await).await;
         Ok(seeded)
     }
 
-    /// Keeps the first `left` znodes of each directory.
-    pub async fn delete_all_but(&self, left: usize) {
-        self.in_batches(left, async |client, paths| {
+    /// Keeps the first `kept` znodes of each directory.
+    pub async fn delete_all_but(&self, kept: usize) {
+        self.in_batches(kept, async |client, paths| {
             let mut writer = client.new_multi_writer();
             paths.iter().for_each(|path| writer.add_delete(path, None).expect("a valid path"));
             writer.commit().await.expect("a batch of znodes is deleted");
@@ -109,11 +109,11 @@ impl SeededZooKeeper {
             clients.push(self.client().await);
         }
         let leaves = (0..self.size.directories).flat_map(|directory| {
-            (skipped..self.size.znodes_each).map(move |number| TreeSize::leaf(directory, number))
+            (skipped..self.size.znodes_per_directory).map(move |number| TreeSize::leaf(directory, number))
         });
         let (clients, write) = (&clients, &write);
         stream::iter(leaves)
-            .chunks(BATCH)
+            .chunks(BATCH_SIZE)
             .enumerate()
             .map(|(number, paths)| async move { write(&clients[number % clients.len()], paths).await })
             .buffer_unordered(SESSIONS * IN_FLIGHT_PER_SESSION)

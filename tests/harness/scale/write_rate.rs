@@ -77,9 +77,9 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         tokio::time::sleep(span - span / 5).await;
         let late = console.resident_kib();
         let transactions = done.load(Ordering::Relaxed);
-        let (took, computed) = (start.0.elapsed().as_secs_f64(), console.cpu_time());
+        let (took, cpu_time) = (start.0.elapsed().as_secs_f64(), console.cpu_time());
         stop.cancel();
-        let cores = match (start.1, computed) {
+        let cores = match (start.1, cpu_time) {
             (Some(before), Some(after)) => (after - before).as_secs_f64() / took,
             _ => 0.0,
         };

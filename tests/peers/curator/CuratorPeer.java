@@ -28,18 +28,18 @@ public final class CuratorPeer {
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             JsonNode command = JSON.readTree(line);
             // Use a thread for each command, because some of them wait.
-            commands.submit(() -> answer(command));
+            commands.submit(() -> respond(command));
         }
         CLIENTS.values().forEach(CuratorFramework::close);
         Runtime.getRuntime().halt(0);
     }
 
-    private static void answer(JsonNode command) {
+    private static void respond(JsonNode command) {
         ObjectNode reply = JSON.createObjectNode();
         try {
             execute(command, reply);
-        } catch (Throwable thrown) {
-            Throwable cause = thrown.getCause() != null ? thrown.getCause() : thrown;
+        } catch (Throwable exception) {
+            Throwable cause = exception.getCause() != null ? exception.getCause() : exception;
             reply.put("error", cause.toString());
         }
         reply.put("id", command.get("id").asLong());

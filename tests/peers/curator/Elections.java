@@ -33,11 +33,11 @@ final class Elections {
         };
         recipe.release = () -> latch[0].close();
         recipe.holds = () -> latch[0] != null && latch[0].hasLeadership();
-        recipe.describe = reply -> tell(reply, latch[0].getLeader(), latch[0].getParticipants());
+        recipe.describe = reply -> describe(reply, latch[0].getLeader(), latch[0].getParticipants());
     }
 
     private static void selector(Recipe recipe) {
-        final class Turn extends LeaderSelectorListenerAdapter {
+        final class Listener extends LeaderSelectorListenerAdapter {
             final CountDownLatch leads = new CountDownLatch(1);
             final CountDownLatch done = new CountDownLatch(1);
             final CountDownLatch ended = new CountDownLatch(1);
@@ -50,17 +50,17 @@ final class Elections {
             }
         }
         LeaderSelector[] selector = new LeaderSelector[1];
-        Turn[] turn = new Turn[1];
+        Listener[] listener = new Listener[1];
         recipe.acquire = () -> {
-            turn[0] = new Turn();
-            selector[0] = new LeaderSelector(recipe.curator, recipe.path, turn[0]);
+            listener[0] = new Listener();
+            selector[0] = new LeaderSelector(recipe.curator, recipe.path, listener[0]);
             selector[0].setId(recipe.id());
             selector[0].start();
-            turn[0].leads.await();
+            listener[0].leads.await();
         };
         recipe.release = () -> {
-            turn[0].done.countDown();
-            turn[0].ended.await(10, TimeUnit.SECONDS);
+            listener[0].done.countDown();
+            listener[0].ended.await(10, TimeUnit.SECONDS);
             // The selector's thread releases the leadership a moment after the listener has returned.
             for (int attempt = 0; selector[0].hasLeadership() && attempt < 1_000; attempt++) {
                 Thread.sleep(10);
@@ -68,10 +68,10 @@ final class Elections {
             selector[0].close();
         };
         recipe.holds = () -> selector[0] != null && selector[0].hasLeadership();
-        recipe.describe = reply -> tell(reply, selector[0].getLeader(), selector[0].getParticipants());
+        recipe.describe = reply -> describe(reply, selector[0].getLeader(), selector[0].getParticipants());
     }
 
-    private static void tell(ObjectNode reply, Participant leader, Collection<Participant> participants) {
+    private static void describe(ObjectNode reply, Participant leader, Collection<Participant> participants) {
         reply.put("leader", leader.getId());
         ArrayNode ids = reply.putArray("participants");
         participants.forEach(participant -> ids.add(participant.getId()));

@@ -25,7 +25,7 @@ final class Locks {
             case "InterProcessSemaphoreMutex" -> lock(recipe, new InterProcessSemaphoreMutex(curator, path));
             case "InterProcessMultiLock" -> {
                 List<String> paths = new ArrayList<>();
-                command.get("paths").forEach(one -> paths.add(one.asText()));
+                command.get("paths").forEach(element -> paths.add(element.asText()));
                 recipe.paths = paths;
                 lock(recipe, new InterProcessMultiLock(curator, paths));
             }
@@ -45,17 +45,17 @@ final class Locks {
         recipe.holds = lock::isAcquiredInThisProcess;
     }
 
-    /** With the option `lets_go`, a revocable mutex releases itself when asked. */
+    /** With the option `releases_on_request`, a revocable mutex releases itself when asked. */
     private static void mutex(Recipe recipe, JsonNode options) {
         boolean revocable = options.path("revocable").asBoolean(false);
-        boolean releasesWhenAsked = options.path("lets_go").asBoolean(false);
+        boolean releasesWhenAsked = options.path("releases_on_request").asBoolean(false);
         InterProcessMutex mutex = new InterProcessMutex(recipe.curator, recipe.path);
         AtomicInteger revocations = new AtomicInteger();
         if (revocable) {
-            mutex.makeRevocable(asked -> {
+            mutex.makeRevocable(unused -> {
                 revocations.incrementAndGet();
                 if (releasesWhenAsked) {
-                    recipe.begin("leaving", "idle", recipe.release);
+                    recipe.runInBackground("leaving", "idle", recipe.release);
                 }
             });
         }
@@ -76,7 +76,7 @@ final class Locks {
         recipe.acquire = write::acquire;
         recipe.release = () -> (write.isAcquiredInThisProcess() ? write : read).release();
         recipe.holds = () -> write.isAcquiredInThisProcess() || read.isAcquiredInThisProcess();
-        recipe.commands.put("downgrade", command -> recipe.owning(read::acquire));
+        recipe.commands.put("downgrade", command -> recipe.runAsOwner(read::acquire));
     }
 
     private static void semaphore(Recipe recipe, JsonNode command) throws Exception {

@@ -21,15 +21,15 @@ final class OtherRecipes {
                 DistributedBarrier barrier = new DistributedBarrier(curator, recipe.path);
                 recipe.acquired = "idle";
                 recipe.acquire = barrier::waitOnBarrier;
-                recipe.commands.put("close", none -> barrier.setBarrier());
-                recipe.commands.put("open", none -> barrier.removeBarrier());
+                recipe.commands.put("close", unused -> barrier.setBarrier());
+                recipe.commands.put("open", unused -> barrier.removeBarrier());
             }
             case "DistributedDoubleBarrier" -> {
                 DistributedDoubleBarrier barrier =
                         new DistributedDoubleBarrier(curator, recipe.path, command.get("members").asInt());
                 recipe.acquire = barrier::enter;
                 recipe.release = barrier::leave;
-                recipe.leaves = true;
+                recipe.releaseBlocks = true;
             }
             case "GroupMember" -> {
                 GroupMember[] member = new GroupMember[1];

@@ -50,26 +50,26 @@ final class QueueClient {
             case "DistributedQueue" -> {
                 DistributedQueue<String> queue = builder.buildQueue();
                 queue.start();
-                put = (data, none) -> queue.put(data);
+                put = (data, unused) -> queue.put(data);
             }
             case "DistributedIdQueue" -> {
                 DistributedIdQueue<String> queue = builder.buildIdQueue();
                 queue.start();
-                put = (data, more) -> queue.put(data, more.get("item").asText());
+                put = (data, options) -> queue.put(data, options.get("item").asText());
             }
             case "DistributedPriorityQueue" -> {
                 DistributedPriorityQueue<String> queue = builder.buildPriorityQueue(0);
                 queue.start();
-                put = (data, more) -> queue.put(data, more.get("priority").asInt());
+                put = (data, options) -> queue.put(data, options.get("priority").asInt());
             }
             case "DistributedDelayQueue" -> {
                 DistributedDelayQueue<String> queue = builder.buildDelayQueue();
                 queue.start();
-                put = (data, more) -> queue.put(data, more.get("at_ms").asLong());
+                put = (data, options) -> queue.put(data, options.get("at_ms").asLong());
             }
             case "SimpleDistributedQueue" -> {
                 SimpleDistributedQueue queue = new SimpleDistributedQueue(curator, path);
-                put = (data, none) -> queue.offer(data.getBytes(StandardCharsets.UTF_8));
+                put = (data, unused) -> queue.offer(data.getBytes(StandardCharsets.UTF_8));
                 take = seconds -> {
                     byte[] data = queue.poll(seconds, TimeUnit.SECONDS);
                     return data == null ? null : new String(data, StandardCharsets.UTF_8);
@@ -83,7 +83,7 @@ final class QueueClient {
                         command.get("leader_path").asText(),
                         QueueSharderPolicies.builder().build());
                 sharder.start();
-                put = (data, none) -> sharder.getQueue().put(data);
+                put = (data, unused) -> sharder.getQueue().put(data);
                 shards = sharder::getQueuePaths;
             }
             default -> throw new IllegalArgumentException("unknown kind: " + kind);

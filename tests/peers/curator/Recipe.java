@@ -50,8 +50,8 @@ final class Recipe {
     Action acquire;
     Action release;
     /** Whether `release` waits for others. The command returns immediately then. */
-    boolean leaves;
-    /** Whether the library reports that it holds; null if it cannot tell. */
+    boolean releaseBlocks;
+    /** Whether the library reports that it holds; null if it cannot describe. */
     Holds holds = () -> null;
     Describe describe = reply -> { };
     final Map<String, Command> commands = new HashMap<>();
@@ -71,7 +71,7 @@ final class Recipe {
 
     void execute(String name, JsonNode command, ObjectNode reply) throws Exception {
         switch (name) {
-            case "acquire" -> begin("waiting", acquired, acquire);
+            case "acquire" -> runInBackground("waiting", acquired, acquire);
             case "release" -> {
                 release();
                 reply.put("released", true);
@@ -91,21 +91,21 @@ final class Recipe {
         }
     }
 
-    void begin(String during, String after, Action action) {
+    void runInBackground(String during, String after, Action action) {
         // Set the state before the thread starts, so that a following report does not return the old one.
         state = during;
-        thread.submit(() -> guard(() -> {
+        thread.submit(() -> recordError(() -> {
             action.run();
             state = after;
         }));
     }
 
     private void release() throws Exception {
-        if (leaves) {
-            begin("leaving", "idle", release);
+        if (releaseBlocks) {
+            runInBackground("leaving", "idle", release);
             return;
         }
-        owning(() -> {
+        runAsOwner(() -> {
             release.run();
             // A lock that was acquired twice must be released twice.
             state = Boolean.TRUE.equals(holds.get()) ? "holding" : "idle";
@@ -113,7 +113,7 @@ final class Recipe {
     }
 
     /** Runs an action in the thread that owns the locks. */
-    void owning(Action action) throws Exception {
+    void runAsOwner(Action action) throws Exception {
         thread.submit(() -> {
             action.run();
             return null;
@@ -121,7 +121,7 @@ final class Recipe {
     }
 
     private void turns(long hold, long rest) {
-        thread.submit(() -> guard(() -> {
+        thread.submit(() -> recordError(() -> {
             while (!settled) {
                 state = "waiting";
                 acquire.run();
@@ -138,11 +138,11 @@ final class Recipe {
         }));
     }
 
-    private void guard(Action action) {
+    private void recordError(Action action) {
         try {
             action.run();
-        } catch (Exception thrown) {
-            error = thrown.toString();
+        } catch (Exception exception) {
+            error = exception.toString();
             state = "idle";
         }
     }
@@ -152,16 +152,11 @@ final class Recipe {
         if (!reported) {
             return;
         }
-        for (String one : paths) {
-            ObjectNode node = objects.putObject(paths.size() == 1 ? name : name + "@" + one);
+        for (String lockPath : paths) {
+            ObjectNode node = objects.putObject(paths.size() == 1 ? name : name + "@" + lockPath);
             node.put("client", client).put("session", session(curator));
-            node.put("kind", kind).put("path", one).put("state", state).put("error", error);
-            Boolean answer = holds.get();
-            if (answer == null) {
-                node.putNull("holds");
-            } else {
-                node.put("holds", answer);
-            }
+            node.put("kind", kind).put("path", lockPath).put("state", state).put("error", error);
+            node.put("holds", holds.get());
         }
     }
 
