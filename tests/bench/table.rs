@@ -82,7 +82,7 @@ pub(crate) fn replace_between_markers(file: &Path, table: &str) -> io::Result<()
             fs::write(file, format!("{}\n\n{table}\n{}", &text[..begin], &text[end..]))
         }
         _ => Err(io::Error::other(format!(
-            "{} has no place for the table: add the lines `{}` and `{}`",
+            "{} has no markers for the table: add the lines `{}` and `{}`",
             file.display(),
             MARKERS.0,
             MARKERS.1

@@ -89,7 +89,7 @@ async fn rejection_shows_person_and_reason() {
     assert!(!ann.is_enabled(EXECUTE).await);
     ann.screenshot("sheet-rejected").await;
 
-    // Another reason makes another request. It is listed for its requester, who cannot approve it.
+    // A different reason creates a new request. It is listed for its requester, who cannot approve it.
     ann.fill("plan-reason", "the team agreed").await;
     ann.click("plan-execute").await;
     ann.wait_for_attribute(REQUEST, "data-state", "waiting").await;

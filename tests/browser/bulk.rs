@@ -70,7 +70,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser.wait_for_exact_text("[data-testid=bulk-count]", "3 selected").await;
     browser.click("bulk-replay").await;
     browser.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3").await;
-    browser.fill("bulk-reason", "the worker is mended").await;
+    browser.fill("bulk-reason", "the worker is fixed").await;
     browser.fill("bulk-confirm", "3").await;
     browser.click("bulk-execute").await;
     browser.wait_for_attribute(PROGRESS, "data-state", "done").await;

@@ -114,7 +114,7 @@ async fn busy_list_is_reordered_once_a_second() {
     browser.find(&row_selector("lock", &lock_path(0))).await;
     browser.script(RECORD_ROWS).await;
 
-    // Each time other locks have a waiter, so that other rows move to the top.
+    // In each round, different locks get a waiter, so that other rows move to the top.
     let started = Instant::now();
     let mut waiting: Vec<String> = Vec::new();
     for round in 0.. {

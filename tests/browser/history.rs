@@ -16,7 +16,7 @@ use crate::helpers::{CONNECTION_STATE, open_screen, row_selector, wait_for_focus
 
 const LOCK: &str = "/app/billing";
 
-/// bob waits for ann, whose lock he gets later.
+/// ann holds the lock, and bob waits for it.
 async fn start() -> Option<(Fixture, Peer, Browser)> {
     let thresholds = "[thresholds]\nwaiting_s = [1, 2, 3]\n";
     let fixture = Fixture::start_with(options(), thresholds).await?;

@@ -33,7 +33,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     browser.click("put-review").await;
     wait_for_focus(&browser, "[data-testid=plan-reason]").await;
     check_appearance(&browser, "put-review").await;
-    confirm_plan(&browser, "does a worker take anything", "mail").await;
+    confirm_plan(&browser, "test the workers", "mail").await;
     browser.click("plan-close").await;
     let names = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
     wait_for_rows(&browser, "item", &names).await;
@@ -42,7 +42,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     browser.find("[data-testid=item-head]").await;
     check_appearance(&browser, "item-menu").await;
     browser.click("item-head").await;
-    confirm_plan(&browser, "let it be taken now", "").await;
+    confirm_plan(&browser, "urgent", "").await;
     browser.click("plan-close").await;
     let head = browser
         .wait_for("the moved item is first", async || {
@@ -58,14 +58,14 @@ async fn item_is_added_moved_deleted_and_restored() {
 
     click_in_row(&browser, "item", &head, "item-menu-button").await;
     browser.click("item-delete").await;
-    let audit_id = confirm_plan(&browser, "a slip of the hand", &head).await;
+    let audit_id = confirm_plan(&browser, "obsolete", &head).await;
     browser.click("plan-close").await;
     browser.wait_until_gone(&row_selector("item", &head)).await;
     open_screen(&browser, &fixture.console, &format!("audit?id={}", encode_query(&audit_id))).await;
     browser.click("restore-button").await;
     plan_text(&browser).await;
     check_appearance(&browser, "restore").await;
-    confirm_plan(&browser, "it was a slip", &head).await;
+    confirm_plan(&browser, "deleted by mistake", &head).await;
     check_appearance(&browser, "restored").await;
     assert_eq!(browser.count(OUTCOME).await, 1);
     let restored = observer.get_data(&format!("{QUEUE}/{head}")).await.unwrap().0;

@@ -32,7 +32,7 @@ async fn overview_shows_problems_first() {
     kazoo.start_acquiring("ann/app/mail").await;
     zookeeper::wait_for_children(&observer, "/app/mail", 2).await;
     browser.wait_for_texts(SUMMARY, &["1 client waits", "2 locks"]).await;
-    assert_eq!(browser.count(DEADLOCK).await, 0, "a single wait is no deadlock");
+    assert_eq!(browser.count(DEADLOCK).await, 0, "a single wait is not a deadlock");
     kazoo.start_acquiring("bob/app/index").await;
     browser.wait_for_texts(DEADLOCK, &["waits for", "ann", "bob", "index", "mail"]).await;
     browser.wait_for_text(SUMMARY, "1 deadlock").await;

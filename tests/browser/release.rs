@@ -127,7 +127,7 @@ async fn release_from_list(browser: &Browser, connect: &str) {
     let lock = row_selector("lock", OTHER);
     browser.wait_for_texts(&lock, &["one", "two"]).await;
     browser.click_selector(&format!("{lock} [data-testid=release-button]")).await;
-    confirm_plan(browser, "a library that does not look", "other").await;
+    confirm_plan(browser, "the holder hangs", "other").await;
     let acquired = waiting.await.unwrap().unwrap();
     assert_ne!(acquired, holder.lock_path());
     browser.click("plan-close").await;

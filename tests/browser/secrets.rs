@@ -162,8 +162,8 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
         // The test's provider has no sign-in page, so the test follows the redirects itself.
         let start = format!("fetch({href:?}, {{redirect: 'manual'}}).then(response => done(response.type))");
         assert_eq!(browser.async_script(&start).await, "opaqueredirect");
-        let begun = provider_redirect(&browser).await;
-        let request = harness::idp::AuthorizationRequest::parse(&begun);
+        let location = provider_redirect(&browser).await;
+        let request = harness::idp::AuthorizationRequest::parse(&location);
         let code = idp.issue_code(&request, Some(&idp.claims(&request, "sub-1", groups)), signature);
         let state = request.get("state").to_owned();
         browser.open(&format!("{base}/oidc/callback?code={code}&state={state}")).await;

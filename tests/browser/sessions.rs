@@ -29,7 +29,7 @@ async fn session_is_found_opened_and_updated() {
     }
     kazoo.queue_up(&observer, LOCK, &["holder"]).await;
     kazoo.queue_up(&observer, OTHER, &["other holder", "waiter"]).await;
-    let body = eventually("it holds one and waits for one", TIMEOUT, async || {
+    let body = eventually("the session holds one lock and waits for another", TIMEOUT, async || {
         let found: Vec<ClientSessionBody> =
             fixture.console.get_json(&format!("/clusters/test/sessions?q={session}")).await;
         match found.as_slice() {

@@ -107,7 +107,7 @@ async fn viewer_buttons_explain_missing_permission() {
     browser.click("person").await;
     browser.wait_for_text("[data-testid=person-menu]", "viewer").await;
     browser.wait_until_enabled("[data-testid=freeze-button]", false).await;
-    assert_eq!(browser.horizontal_overflow().await, 0, "it scrolls sideways");
+    assert_eq!(browser.horizontal_overflow().await, 0, "the page scrolls sideways");
     browser.screenshot("person-390").await;
     browser.close().await;
 }
@@ -195,42 +195,42 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
 #[tokio::test]
 async fn user_ends_own_sessions_elsewhere() {
     let Some(fixture) = start_with_users("").await else { return };
-    let (Some(here), Some(other)) = (Browser::start().await, Browser::start().await) else { return };
-    for browser in [&here, &other] {
+    let (Some(first), Some(second)) = (Browser::start().await, Browser::start().await) else { return };
+    for browser in [&first, &second] {
         open_as(browser, &fixture.console, "ann", "locks").await;
     }
-    here.click("person").await;
-    here.click("sign-ins-button").await;
+    first.click("person").await;
+    first.click("sign-ins-button").await;
     let rows = "[data-testid=sign-in-row]";
-    here.find(rows).await;
-    let current = here.attributes(rows, "data-current").await;
+    first.find(rows).await;
+    let current = first.attributes(rows, "data-current").await;
     assert_eq!(current.iter().filter(|current| *current == "true").count(), 1, "{current:?}");
     assert_eq!(current.len(), 2);
-    let current_row = here.text(&format!("{rows}[data-current=true]")).await;
+    let current_row = first.text(&format!("{rows}[data-current=true]")).await;
     assert!(
         current_row.contains("this browser")
             && current_row.contains("127.0.0.1")
             && current_row.contains("Chrome"),
         "{current_row}"
     );
-    check_appearance(&here, "sign-ins").await;
+    check_appearance(&first, "sign-ins").await;
 
-    here.click_selector(&format!("{rows}[data-current=false] [data-testid=end-session]")).await;
-    other.find(SIGN_IN_PAGE).await;
-    other.clear_console_errors().await;
-    here.wait_for_count(rows, 1).await;
-    assert_eq!(here.count("[data-testid=end-other-sessions]").await, 0, "there are no other sessions");
+    first.click_selector(&format!("{rows}[data-current=false] [data-testid=end-session]")).await;
+    second.find(SIGN_IN_PAGE).await;
+    second.clear_console_errors().await;
+    first.wait_for_count(rows, 1).await;
+    assert_eq!(first.count("[data-testid=end-other-sessions]").await, 0, "there are no other sessions");
 
-    sign_in(&other, "ann").await;
-    wait_until_live(&other).await;
-    here.press_key(Key::Escape).await;
-    here.wait_until_gone("[data-testid=sign-ins-dialog]").await;
-    here.click("person").await;
-    here.click("sign-ins-button").await;
-    here.click("end-other-sessions").await;
-    other.find(SIGN_IN_PAGE).await;
-    other.clear_console_errors().await;
-    other.close().await;
-    wait_until_live(&here).await;
-    here.close().await;
+    sign_in(&second, "ann").await;
+    wait_until_live(&second).await;
+    first.press_key(Key::Escape).await;
+    first.wait_until_gone("[data-testid=sign-ins-dialog]").await;
+    first.click("person").await;
+    first.click("sign-ins-button").await;
+    first.click("end-other-sessions").await;
+    second.find(SIGN_IN_PAGE).await;
+    second.clear_console_errors().await;
+    second.close().await;
+    wait_until_live(&first).await;
+    first.close().await;
 }

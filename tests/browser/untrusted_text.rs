@@ -20,21 +20,21 @@ use crate::helpers::{
 const FIND_PROBLEMS: &str = r#"
     const problems = [];
     if (window.harmed) problems.push("a script ran");
-    if (({}).polluted !== undefined || Object.keys(Object.prototype).length) problems.push("every object was changed");
-    for (const line of window.cspViolations) problems.push(`forbidden: ${line}`);
+    if (({}).polluted !== undefined || Object.keys(Object.prototype).length) problems.push("Object.prototype was changed");
+    for (const line of window.cspViolations) problems.push(`CSP violation: ${line}`);
     const injected = "[data-evil], x-evil, img, iframe, object, embed, base, math, details[ontoggle], plaintext, xmp, frame, meta[http-equiv], form[action*=evil]";
-    for (const element of document.querySelectorAll(injected)) problems.push(`an element of theirs: ${element.outerHTML.slice(0, 200)}`);
+    for (const element of document.querySelectorAll(injected)) problems.push(`injected element: ${element.outerHTML.slice(0, 200)}`);
     // Uses the browser's own Unicode tables.
     const hidden = /(?![\n\r\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
-    const check = (where, text) => { if (hidden.test(text)) problems.push(`it hides in ${where}: ${JSON.stringify(text.slice(0, 200))}`); };
+    const check = (where, text) => { if (hidden.test(text)) problems.push(`invisible character in ${where}: ${JSON.stringify(text.slice(0, 200))}`); };
     check("the title", document.title);
     const texts = document.createTreeWalker(document.documentElement, NodeFilter.SHOW_TEXT);
     while (texts.nextNode()) check(`<${texts.currentNode.parentElement?.localName} class="${texts.currentNode.parentElement?.className}">`, texts.currentNode.data);
     for (const element of document.querySelectorAll("*")) {
         for (const {name, value} of element.attributes) {
-            if (name.startsWith("on")) problems.push(`an attribute of theirs: ${name}`);
+            if (name.startsWith("on")) problems.push(`injected attribute: ${name}`);
             if (name === "title" || name === "placeholder" || name === "alt" || name.startsWith("aria-")) check(`${name} of <${element.localName}>`, value);
-            if (["href", "src", "action"].includes(name) && !/^(\/|#|https?:)/.test(value)) problems.push(`an address of theirs: ${value.slice(0, 200)}`);
+            if (["href", "src", "action"].includes(name) && !/^(\/|#|https?:)/.test(value)) problems.push(`injected URL: ${value.slice(0, 200)}`);
         }
     }
     return problems.slice(0, 20);"#;
@@ -289,8 +289,7 @@ async fn injected_script_does_not_run() {
         ),
     ];
     for (what, attempt) in attempts {
-        let script =
-            format!("try {{ {attempt}; return 'nobody minded' }} catch (error) {{ return error.name }}");
+        let script = format!("try {{ {attempt}; return 'no error' }} catch (error) {{ return error.name }}");
         let result = browser.script(&script).await;
         assert!(["TypeError", "EvalError"].contains(&result.as_str().unwrap()), "{what}: {result}");
     }
@@ -328,7 +327,7 @@ async fn lookalike_name_does_not_confirm_plan() {
     let Some(fixture) = start_with_users("").await else { return };
     let Some(kazoo) = fixture.kazoo().await else { return };
     let Some(browser) = Browser::start().await else { return };
-    // Without escaping it would check like `payments`.
+    // Without escaping it would look like `payments`.
     let (queue, name) = ("/spoof/pay\u{202e}stnem\u{202c}", "pay\\u{202e}stnem\\u{202c}");
     kazoo.create_client("q", "Queue", queue, json!({})).await;
     kazoo.put("q", "one").await;

@@ -20,7 +20,7 @@ async fn waits_match_api_and_open_sessions() {
     let Some(browser) = Browser::start().await else { return };
     let observer = fixture.client().await;
     let sessions = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob", "cid"]).await;
-    let expected: BTreeSet<(String, String)> = eventually("two wait", TIMEOUT, async || {
+    let expected: BTreeSet<(String, String)> = eventually("two clients wait", TIMEOUT, async || {
         let graph: WaitGraph = fixture.console.get_json("/clusters/test/waits").await;
         let edges: BTreeSet<_> = graph
             .edges

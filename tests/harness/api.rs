@@ -21,7 +21,7 @@ type ApiResult<T> = Result<T, Box<Problem>>;
 #[derive(Debug, Clone)]
 pub struct Reply {
     pub status: u16,
-    /// Without parameters.
+    /// The `Content-Type`, without parameters.
     pub media_type: String,
     pub headers: HeaderMap,
     pub text: String,
@@ -181,7 +181,7 @@ impl ApiClient {
         self.get_optional(&format!("/clusters/{CLUSTER}/queues/at?path={}", encode_query(path))).await
     }
 
-    /// The first thousand, in the order in which consumers take them.
+    /// The first 1,000 items, in the order in which consumers take them.
     pub async fn items(&self, path: &str) -> Vec<Item> {
         let path = format!("/clusters/{CLUSTER}/queues/items?limit=1000&path={}", encode_query(path));
         self.get_json::<Page<Item>>(&path).await.items

@@ -62,7 +62,7 @@ impl Console {
         Self::start_with_client(vec!["demo".to_owned()], "", HTTP.clone()).await
     }
 
-    /// For example with a client that trusts the console's certificate.
+    /// `http` may, for example, trust the console's certificate.
     pub async fn start_with_client(arguments: Vec<String>, config: &str, http: reqwest::Client) -> Self {
         Self::launch(arguments, config, http, |_| crate::command(process::binary())).await
     }
@@ -96,7 +96,7 @@ impl Console {
         Self { child, address, client: ApiClient::new(http, url), arguments, directory, _nginx: nginx }
     }
 
-    /// Simulates a crash. Address and data stay for [`Console::restart`].
+    /// Simulates a crash. Address and data are kept for [`Console::restart`].
     pub fn kill(&mut self) {
         self.child.kill();
     }
@@ -211,7 +211,7 @@ impl Console {
         assert!(status.expect("`prlimit` is installed").success(), "the limit is set");
     }
 
-    /// Gives way to all other processes, as if the console ran on a machine of its own.
+    /// Lets all other processes run first, as if the console had its own machine.
     pub fn lower_priority(&self) {
         let threads =
             std::fs::read_dir(format!("/proc/{}/task", self.pid())).expect("the threads of the console");

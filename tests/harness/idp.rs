@@ -61,13 +61,10 @@ pub struct AuthorizationRequest {
 pub enum TokenSignature {
     Rsa,
     Ed25519,
-    /// With a key that is not the provider's, but has the id of one that is.
+    /// Signed with another key, under the provider's key id.
     WrongKey,
-    /// With an unknown key id.
     UnknownKeyId,
-    /// With HS256, using the provider's public key as the secret.
     HmacWithPublicKey,
-    /// With HS256, using the client secret.
     HmacWithClientSecret,
     /// `alg` is `none`.
     Unsigned,
@@ -161,7 +158,7 @@ impl IdentityProvider {
         let rsa = |pair: &RsaKeyPair| {
             let mut signature = vec![0; pair.public().modulus_len()];
             pair.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), text.as_bytes(), &mut signature)
-                .expect("it signs");
+                .expect("a signature");
             signature
         };
         let hs256 = |key: &[u8]| {

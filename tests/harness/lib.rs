@@ -46,7 +46,7 @@ pub fn http_builder() -> reqwest::ClientBuilder {
 
 /// Prints a line that the test runner does not capture.
 pub fn print_line(line: &str) {
-    // Nothing depends on it.
+    // A failed write must not fail the test.
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 

@@ -12,7 +12,7 @@
 //! | `acquire` *object* | starts to acquire, and returns immediately |
 //! | `release` *object* | `released`, or `error` with the library's exception |
 //! | `turns` *object*, `hold_ms`, `rest_ms` | acquires and releases until `settle` |
-//! | `settle` | all objects keep their state |
+//! | `settle` | stops `turns`; each object stays in its current state |
 //! | `report` | for each object `client`, `session`, `state` ([`ObjectState`]) and `holds` |
 //! | `describe` *object* | what the library reports: `contenders`, `members`, `leader`, `length`, `value` … |
 //! | `put`, `take`, `finish`, `give_back`, `length`, `shards` *queue* | queues |
@@ -125,7 +125,7 @@ impl Peer {
             writeln!(input.pipe, "{command}").map_err(|error| error.to_string())?;
         }
         let reply = tokio::time::timeout(REPLY_TIMEOUT, receiver).await;
-        let reply = reply.map_err(|_| format!("no answer to {command}"))?;
+        let reply = reply.map_err(|_| format!("no reply to {command}"))?;
         let reply = reply.map_err(|_| "the process ended".to_owned())?;
         match reply.get("error").and_then(Value::as_str) {
             Some(error) => Err(error.to_owned()),
@@ -138,13 +138,12 @@ impl Peer {
         self.try_command(command).await.unwrap_or_else(|error| panic!("{} {text}: {error}", self.library))
     }
 
-    /// Opens a session and returns its id, formatted like the console does.
+    /// Opens a session and returns its id, in the console's format.
     pub async fn connect_client(&self, name: &str) -> String {
         let reply = self.command(json!({"do": "client", "client": name})).await;
         reply["session"].as_str().expect("a session id").to_owned()
     }
 
-    /// `options` has the options of this kind.
     pub async fn create(&self, client: &str, object: &str, kind: &str, path: &str, options: Value) {
         let command = json!({"do": "create", "client": client, "object": object, "kind": kind, "path": path});
         self.command(with_options(command, options)).await;
@@ -157,12 +156,12 @@ impl Peer {
         session
     }
 
-    /// Returns before the object holds.
+    /// Does not wait for the lock.
     pub async fn start_acquiring(&self, object: &str) {
         self.command(json!({"do": "acquire", "object": object})).await;
     }
 
-    /// Waits until the object holds.
+    /// Acquires the lock, and waits until the object holds it.
     pub async fn hold(&self, object: &str) {
         self.start_acquiring(object).await;
         self.wait_for_state(object, ObjectState::Holding).await;
@@ -215,7 +214,7 @@ impl Peer {
         self.put_with(queue, data, json!({})).await;
     }
 
-    /// `options` has the options of the item, such as its priority.
+    /// `options` sets, for example, the item's priority.
     pub async fn put_with(&self, queue: &str, data: &str, options: Value) {
         self.command(with_options(json!({"do": "put", "object": queue, "data": data}), options)).await;
     }
@@ -259,12 +258,12 @@ pub struct Report(pub BTreeMap<String, Object>);
 #[derive(Debug, Clone, Deserialize)]
 pub struct Object {
     pub client: String,
-    /// Formatted like the console does.
+    /// In the console's format.
     pub session: String,
     pub kind: String,
     pub path: String,
     pub state: ObjectState,
-    /// Whether the library reports that it holds.
+    /// Whether the library reports the lock as held.
     pub holds: Option<bool>,
     /// The exception of the last call.
     #[serde(default)]

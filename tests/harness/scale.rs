@@ -1,5 +1,5 @@
-//! The measurements of `make bench`. `integration::scale` runs them with small numbers. Each has a reference from the
-//! same run: what a program without a console needs.
+//! The measurements of `make bench`. `integration::scale` runs them with small numbers. Each is compared with
+//! a reference without the console from the same run.
 
 pub mod browser_speed;
 pub mod caches;

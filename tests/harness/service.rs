@@ -47,7 +47,7 @@ impl Service {
         std::fs::read_to_string(self.folder().join("log")).unwrap_or_default()
     }
 
-    /// Waits for the nth word of the output that contains a text, from 0.
+    /// Waits for a word of the output that contains `text`, skipping `nth` earlier matches.
     pub async fn wait_for_word(&self, text: &str, nth: usize) -> String {
         let find = |log: String| {
             log.split_whitespace().filter(|word| word.contains(text)).nth(nth).map(str::to_owned).ok_or(log)

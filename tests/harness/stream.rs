@@ -104,7 +104,7 @@ impl StreamClient {
         self.send_raw(message).await;
     }
 
-    /// Sends any message, also invalid ones.
+    /// Sends any message, even an invalid one.
     pub async fn send_raw(&mut self, message: Message) {
         self.socket.send(message).await.expect("the stream is open");
     }
@@ -156,7 +156,7 @@ impl StreamClient {
         self.replica.content(id)
     }
 
-    /// Returns how long it took.
+    /// Waits until the view passes a check, and returns the time that took.
     pub async fn wait_for(
         &mut self,
         id: SubscriptionId,

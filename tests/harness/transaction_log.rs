@@ -43,7 +43,7 @@ fn read_transaction_log(server: &Path) -> LogState {
     let mut state = LogState::default();
     for (_, log) in logs {
         let bytes = fs::read(&log).unwrap_or_else(|error| panic!("{}: {error}", log.display()));
-        state.apply_log(&bytes).unwrap_or_else(|| panic!("{} is no transaction log", log.display()));
+        state.apply_log(&bytes).unwrap_or_else(|| panic!("{} is not a transaction log", log.display()));
     }
     state
 }

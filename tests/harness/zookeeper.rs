@@ -19,7 +19,7 @@ use crate::service::unused_port;
 /// seconds.
 pub const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Everybody may change znodes with these options.
+/// These options create znodes with an open ACL.
 pub const PERSISTENT: CreateOptions<'_> = CreateMode::Persistent.with_acls(Acls::anyone_all());
 pub const PERSISTENT_SEQUENTIAL: CreateOptions<'_> =
     CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
@@ -45,7 +45,7 @@ pub async fn client(connect: &str) -> Client {
         .expect("a client connects to the test's ZooKeeper")
 }
 
-/// Formatted like the console does.
+/// In the console's format.
 pub fn session_id(client: &Client) -> String {
     format!("0x{:016x}", client.session_id().0)
 }
@@ -86,7 +86,7 @@ pub fn kazoo_contender(number: usize) -> String {
 /// Creates persistent znodes named `PREFIXnnnnnn` in batches.
 pub async fn create_children(client: &Client, directory: &str, prefix: &str, count: usize, data: &[u8]) {
     const BATCH_SIZE: usize = 1_000;
-    client.mkdir(directory, &PERSISTENT).await.expect("the directory is made");
+    client.mkdir(directory, &PERSISTENT).await.expect("the directory is created");
     let batches = (0..count).step_by(BATCH_SIZE).map(|start| async move {
         let mut writer = client.new_multi_writer();
         for number in start..count.min(start + BATCH_SIZE) {

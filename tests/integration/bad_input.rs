@@ -263,7 +263,7 @@ async fn invalid_parameters_are_refused_quickly() {
         let reply = console.get(&url).await;
         durations.push(start.elapsed());
         let shown: String = url.chars().take(120).collect();
-        // A long value is refused with its header.
+        // A very long value exceeds the limit for the request head.
         assert!(matches!(reply.status, 400 | 414 | 431), "{shown}: {} {}", reply.status, reply.text);
         assert!(reply.text.len() < 8 * 1024, "{shown}: the value is not repeated completely");
     };

@@ -43,7 +43,7 @@ enum Victim {
 
 /// One of all combinations of operation, failpoint and victim.
 fn crash_case(round: u32) -> (Operation, &'static str, Victim) {
-    // This stride visits every combination before it repeats one.
+    // Steps of 23 visit every combination before one repeats.
     let all = u32::try_from(OPERATIONS.len() * FAILPOINTS.len() * 2).unwrap();
     let index = usize::try_from(round * 23 % all).unwrap();
     let victim = if index % 2 == 0 { Victim::Console } else { Victim::ZooKeeper };
@@ -191,7 +191,7 @@ async fn crash_never_loses_or_duplicates_items() {
 async fn write_until(client: &Client, root: &str, is_restarted: &Cell<bool>) -> BTreeMap<String, Vec<u8>> {
     let mut written = BTreeMap::new();
     for number in (0..).take_while(|_| !is_restarted.get()) {
-        // Nothing prevents the deletion of the other two directories.
+        // Leave two of the five directories alone, so that they can be deleted.
         let (directory, data) = (format!("{root}/{}", number % 3), number.to_string().into_bytes());
         let (path, result) = if number % 2 == 0 {
             let path = format!("{directory}/new-{number}");

@@ -168,7 +168,7 @@ async fn semaphore_capacity_follows_shared_count() {
     fixture.assert_not_recognised("/curator/size").await;
     peer.command(json!({"do": "resize", "object": names[0], "leases": 2})).await;
     peer.wait_for_state(&names[1], ObjectState::Holding).await;
-    // Only the pending lease of the third shows that there is no room.
+    // Only the third client's pending lease shows that the semaphore is full.
     eventually("two hold and one waits", TIMEOUT, async || {
         let lock = fixture.verified_lock(path).await.lock;
         let state = (lock.capacity, lock.held_by, lock.blocked);
@@ -177,7 +177,7 @@ async fn semaphore_capacity_follows_shared_count() {
     .await;
 }
 
-/// Only the pending lease of the first waiter shows that there is no room.
+/// Only the pending lease of the first waiter shows that the semaphore is full.
 pub(crate) async fn wait_for_pending_lease(fixture: &LockFixture, path: &str) -> LockBody {
     eventually("the first waiter's lease is pending", TIMEOUT, async || {
         let lock = fixture.verified_lock(path).await;

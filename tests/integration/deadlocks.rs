@@ -77,7 +77,7 @@ async fn deadlock_is_reported_with_its_cycle() {
     peer.hold(&ann_a).await;
     peer.hold(&bob_b).await;
     acquire_in(&fixture, &peer, &ann_b, "/b", 2).await;
-    assert_eq!(get_deadlocks(&fixture).await, Vec::new(), "a single wait is no deadlock");
+    assert_eq!(get_deadlocks(&fixture).await, Vec::new(), "a single wait is not a deadlock");
     acquire_in(&fixture, &peer, &bob_a, "/a", 2).await;
     acquire_in(&fixture, &peer, &cleo_a, "/a", 3).await;
     let deadlock = wait_for_confirmed_deadlock(&fixture).await;

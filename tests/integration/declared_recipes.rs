@@ -104,7 +104,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
     assert_eq!(deleted.status, 200, "{}", deleted.text);
     let lock = console.lock("/billing/eu/locks/a").await;
     assert!(lock.is_none_or(|body| body.lock.confidence != Confidence::Declared));
-    assert!(console.lock("/billing/eu/locks/b").await.is_none(), "an empty directory is no lock");
+    assert!(console.lock("/billing/eu/locks/b").await.is_none(), "an empty directory is not a lock");
     let unknown = console.delete("/recipes/billing").await;
     assert_eq!((unknown.status, unknown.problem().code), (404, RefusalCode::NoRecipe));
 

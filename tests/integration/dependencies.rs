@@ -65,7 +65,7 @@ fn licences_allow_distribution() {
     assert!(packages.len() > 200);
     for package in packages {
         let licence = package["license"].as_str().unwrap_or_default().replace('/', " OR ");
-        // Of alternatives one is enough; of combinations all are needed.
+        // `OR` needs one allowed licence, `AND` needs all.
         let any_allowed = licence.split(" OR ").any(|alternative| {
             alternative.split(" AND ").all(|part| LICENCES.contains(&part.trim_matches(['(', ')', ' '])))
         });

@@ -49,7 +49,7 @@ async fn sessions_at(console: &Console, at: Timestamp) -> Vec<String> {
     sessions(&lock_at(console, at).await)
 }
 
-/// The first client releases the lock and queues again. Notes a random moment after that, when a running console has seen it.
+/// The first client releases the lock and queues again. Returns a random moment after the console, if any, has seen that.
 async fn hand_over(
     console: Option<&Console>,
     kazoo: &Peer,

@@ -15,7 +15,7 @@ async fn plan_release(fixture: &LockFixture, path: &str, holder: &str) -> Result
     let member = eventually(&format!("{holder} is shown as the holder"), TIMEOUT, async || {
         let lock = fixture.console().lock(path).await;
         let first = lock.and_then(|lock| lock.lock.holders.into_iter().next());
-        first.filter(|member| member.identity.as_deref() == Some(holder)).ok_or("another, or nobody")
+        first.filter(|member| member.identity.as_deref() == Some(holder)).ok_or("another holder, or none")
     })
     .await;
     fixture.console().plan(&release_action(&member)).await.map_err(|problem| problem.code)

@@ -252,7 +252,7 @@ async fn deleted_item_is_restored_once() {
     for expected in ["one", "two"] {
         assert_eq!(kazoo.take("q").await, expected);
     }
-    assert_eq!(refusal_code(console, &restore).await, RefusalCode::NothingKept, "also after it was taken");
+    assert_eq!(refusal_code(console, &restore).await, RefusalCode::NothingKept, "even after it was taken");
     let nothing = Action::Restore(Restore { audit_id: restored.audit_id });
     assert_eq!(refusal_code(console, &nothing).await, RefusalCode::NothingKept, "a restore deletes nothing");
 }

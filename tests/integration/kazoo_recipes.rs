@@ -187,7 +187,7 @@ async fn taken_item_stays_until_consumed() {
         items.iter().map(|item| item.taken_by.map(|session| session.to_string())).collect();
     assert_eq!(consumers, [Some(sessions[0].clone()), Some(sessions[1].clone()), None]);
 
-    // A returned item is the first again, also after its consumer's session has ended.
+    // A returned item is the first again, even after its consumer's session has ended.
     assert_eq!(peer.command(json!({"do": "give_back", "object": "worker a"})).await["given_back"], true);
     fixture.wait_for_depth(path, 3, Some(1)).await;
     assert_eq!(fixture.item_texts(path).await, shown);

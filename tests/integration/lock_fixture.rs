@@ -113,7 +113,7 @@ impl LockFixture {
         taken
     }
 
-    /// A barrier is one znode that clients watch. It has no holder, so it is no lock.
+    /// A barrier is one znode that clients watch. It has no holder, so it is not a lock.
     pub(crate) async fn verify_barrier(&self, path: &str, kind: &str) {
         let names = self.create_contenders(path, &[kind; 2], json!({})).await;
         self.peer.command(json!({"do": "close", "object": names[0]})).await;
@@ -158,7 +158,7 @@ impl LockFixture {
         self.wait_for_order(path, &[], &[]).await;
     }
 
-    /// Waits until the mirror contains the znode, and checks that it is no lock and no queue.
+    /// Waits until the mirror contains the znode, and checks that it is neither a lock nor a queue.
     pub(crate) async fn assert_not_recognised(&self, path: &str) {
         self.console().wait_for_znode(path).await;
         assert_eq!(self.console().lock(path).await.map(|body| body.lock.recipe), None, "{path}");

@@ -302,7 +302,7 @@ async fn only_provider_signs_users_out() {
         ("other events", json!({"events": {"http://schemas.openid.net/event/other": {}}})),
         ("events as text", json!({"events": "http://schemas.openid.net/event/backchannel-logout"})),
         (
-            "event that is no object",
+            "event that is not an object",
             json!({"events": {"http://schemas.openid.net/event/backchannel-logout": 1}}),
         ),
     ] {

@@ -44,7 +44,7 @@ async fn created_parent_directories_need_permission() {
     };
     let denied = dead_letter("/made/shut").await;
     let refused = ann.plan(&denied).await.unwrap_err();
-    assert_eq!(refused.code, RefusalCode::Forbidden, "`/closed` itself would be made: {refused:?}");
+    assert_eq!(refused.code, RefusalCode::Forbidden, "`/closed` itself would be created: {refused:?}");
     ann.execute_action(&dead_letter("/made/free").await).await;
     assert_eq!(child_names(&client, "/open/in/letters").await.len(), 1);
     // Existing directories need no permission.

@@ -33,7 +33,7 @@ pub(crate) async fn create_items(client: &Client, path: &str, label: &str, count
     }
 }
 
-/// How often each data exists in these directories.
+/// Counts the items in these directories by their data.
 pub(crate) async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<String, usize> {
     let mut found = BTreeMap::new();
     for directory in directories {

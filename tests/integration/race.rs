@@ -65,7 +65,7 @@ async fn release_repeatedly(console: &Console, path: &str, remaining: &AtomicU32
 }
 
 async fn start_lock_loops(peer: &Peer, kind: &str, path: &str) {
-    // From a lock that is gone before its release to one that even a slow machine catches.
+    // The shortest hold ends before a forced release arrives. The longest outlasts it even on a slow machine.
     for (number, hold) in [20, 120, 600].into_iter().enumerate() {
         let name = format!("{path}#{number}");
         peer.create_client(&name, kind, path, json!({"leases": 1})).await;

@@ -52,12 +52,12 @@ async fn zookeeper_client_lock_is_recognised() {
         let second = second.clone();
         async move { second.lock(prefix(), b"two", options()).await.map(LockClient::into_owned) }
     });
-    let both = fixture.console.wait_for_lock("/z/lock", |lock| lock.blocked == 1).await;
-    assert!(both.recipe.0.contains(&"zookeeper-client.Lock".to_owned()), "{}", both.recipe);
-    assert_eq!(both.holders[0].path.as_str(), held.lock_path());
-    assert_eq!(both.holders[0].session.unwrap().to_string(), zookeeper::session_id(&first));
-    assert_eq!(both.holders[0].identity.as_deref(), Some("one"));
-    assert_eq!(both.waiters[0].session.unwrap().to_string(), zookeeper::session_id(&second));
+    let lock = fixture.console.wait_for_lock("/z/lock", |lock| lock.blocked == 1).await;
+    assert!(lock.recipe.0.contains(&"zookeeper-client.Lock".to_owned()), "{}", lock.recipe);
+    assert_eq!(lock.holders[0].path.as_str(), held.lock_path());
+    assert_eq!(lock.holders[0].session.unwrap().to_string(), zookeeper::session_id(&first));
+    assert_eq!(lock.holders[0].identity.as_deref(), Some("one"));
+    assert_eq!(lock.waiters[0].session.unwrap().to_string(), zookeeper::session_id(&second));
     drop(held);
     let acquired = waiting.await.unwrap().unwrap();
     let is_second = |holder: &Member| holder.path.as_str() == acquired.lock_path();

@@ -15,7 +15,7 @@ use zooscope_protocol::{ChildRange, ClusterStatus, Content, EventKind, View, Zno
 
 use crate::mirror::assert_matches_tree;
 
-/// Ignores errors.
+/// Ignores errors, because the server is killed meanwhile.
 async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {
     let mut client: Option<Client> = None;
     let mut n = 0_u64;
@@ -123,7 +123,7 @@ async fn new_session_streams_only_differences() {
 
     proxy.cut();
     wait_for_status(&console, Duration::from_secs(5), |status| status != ClusterStatus::Live).await;
-    zookeeper::put(&client, "/kept/while-it-was-blind", b"").await;
+    zookeeper::put(&client, "/kept/during-the-outage", b"").await;
     client.delete("/kept/n000007", None).await.unwrap();
     zookeeper::put(&client, "/kept/and-another", b"").await;
     // Longer than the session timeout.

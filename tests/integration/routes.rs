@@ -28,7 +28,7 @@ pub(crate) fn routes() -> Vec<(String, String)> {
     for (path, rest) in calls("route") {
         routes.insert((rest.split_once('(').unwrap().0.to_uppercase(), path.to_owned()));
     }
-    // Reading requests come first, and the freeze last.
+    // GET requests come first, and the freeze last.
     let mut routes = Vec::from_iter(routes);
     routes.sort_by_key(|(method, path)| (method != "GET", path.ends_with("/freeze")));
     routes

@@ -74,7 +74,7 @@ async fn search_reveals_no_hidden_or_masked_znode() {
     assert_eq!(paths(&vic.get_json(&after).await), ["/open/a"]);
 }
 
-/// All pages of a search for "canary" in all data as one.
+/// Searches all data for "canary", and merges the pages.
 async fn search_all_data(user: &ApiClient) -> SearchPage {
     let mut all = SearchPage::default();
     loop {

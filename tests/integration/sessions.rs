@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 use zooscope_protocol::session::{SessionSource, SourceKind};
 
-/// Of sessions whose client disconnects.
+/// The timeout of sessions whose client disconnects.
 const SESSION_LIFETIME: Duration = Duration::from_secs(20);
 
 /// `admin` is the URL of the AdminServers, or `off`.

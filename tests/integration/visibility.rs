@@ -182,7 +182,7 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
         list.rows.iter().find(|row| row.session.to_string() == waiter).expect("the session is listed");
     assert_eq!(hidden.waits, []);
     assert!(list.rows.is_sorted_by(|a, b| a.order(b).is_le()), "{:?}", list.rows);
-    // The same is true for the stream.
+    // On the stream, too, hidden paths look like missing ones.
     let views_of = |path: ZnodePath| {
         [
             View::Lock { path: path.clone() },

@@ -112,7 +112,7 @@ async fn mirror_reads_and_actor_acts() {
     // A session that was not closed would expire a moment later.
     eventually("the actor's session is closed", Duration::from_secs(5), async || {
         let open = harness::transaction_log::open_sessions(server.directory());
-        // Those of the application and the mirror.
+        // Only the sessions of the application and the mirror remain.
         if open.len() == 2 { Ok(()) } else { Err(open) }
     })
     .await;

@@ -38,7 +38,7 @@ pub(super) async fn recorder() -> Result<Vec<Row>, Box<dyn Error>> {
     let mut locks = many_browsers::ContendedLocks::create(&connect).await;
     let load =
         tokio::spawn(async move { locks.hand_over_locks(1_000, Duration::MAX, &Arc::default()).await });
-    // No multiple of the interval of the load, so that the samples fall into all of its phases.
+    // Not a multiple of the interval of the load, so that the samples fall into all of its phases.
     let period = Duration::from_millis(23);
     let changes = (measurement_time().as_millis() / period.as_millis() / 8) as usize * 2;
     let mut medians = [Vec::new(), Vec::new()];

@@ -90,7 +90,7 @@ pub(super) async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
                 "one directory of {} children, mirrored; reference: plain multi-reads",
                 format_count(size.znodes_per_directory)
             ),
-            format!("{}{}", format_seconds(scanned.since_start), if complete { "" } else { ", not whole" }),
+            format!("{}{}", format_seconds(scanned.since_start), if complete { "" } else { ", incomplete" }),
             "mirrored",
             complete,
         )
@@ -234,7 +234,7 @@ async fn search_rows(seeded: &SeededZooKeeper, count: &str) -> [Row; 2] {
     [
         Row::new(
             format!("search of {count} znodes for a word that does not occur"),
-            format!("{}{}", format_seconds(missing), if complete { "" } else { ", not whole" }),
+            format!("{}{}", format_seconds(missing), if complete { "" } else { ", incomplete" }),
             "under 1 s",
             complete && missing < Duration::from_secs(1),
         ),

@@ -17,7 +17,7 @@ pub struct Frames {
     pub median: f64,
     pub longest: f64,
     pub over_50_ms: usize,
-    /// Tasks of the page that durations over 50 ms. A late frame without one waited for a processor.
+    /// Tasks of the page that took over 50 ms. A late frame without one waited for a processor.
     pub long_tasks: usize,
 }
 
@@ -42,7 +42,7 @@ impl Browser {
         Stopwatch(self)
     }
 
-    /// Runs `statement`, a JavaScript statement, before each frame.
+    /// Runs a JavaScript statement before each frame.
     pub async fn measure_frames(&self, span: Duration, statement: &str) -> Frames {
         // A script may run for 30 seconds only, so the result is fetched later.
         let script = format!(

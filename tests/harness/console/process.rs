@@ -14,7 +14,7 @@ use crate::wait::wait_for_output;
 /// The demo starts a ZooKeeper and its clients first.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Copies the program into the folder, because other users may not be able to read its own.
+/// Copies the program into the folder, because `nobody` may have no access to the build folder.
 const SANDBOX_SCRIPT: &str = r#"
 folder=$1; program=$2; shift 2
 mount --bind "$folder" "$folder" && touch "$folder/zooscope" && mount --bind "$program" "$folder/zooscope" \
@@ -77,7 +77,10 @@ pub async fn run_command_with_env(arguments: &[&str], variables: &[(&str, &str)]
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let output = tokio::time::timeout(START_TIMEOUT, output).await.expect("it ends").expect("it starts");
+    let output = tokio::time::timeout(START_TIMEOUT, output)
+        .await
+        .expect("the console exits")
+        .expect("the console starts");
     let text = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8_lossy(&text).into_owned())
 }

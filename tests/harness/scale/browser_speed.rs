@@ -11,7 +11,7 @@ use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
 use crate::{Console, HTTP};
 
 const LOCKS_ROOT: &str = "/many";
-/// Pixels before each frame; three rows.
+/// Pixels per frame, which is three rows.
 const SCROLL_STEP: u32 = 96;
 
 #[derive(Debug, Clone)]

@@ -24,7 +24,7 @@ pub struct Latency {
 /// Adds and removes one waiter at a time.
 pub async fn measure(connect: &str, console: &Console, changes: usize, period: Duration) -> Latency {
     let writer = seeded_zookeeper::client(connect).await;
-    writer.mkdir(LOCK, &PERSISTENT).await.expect("the directory is made");
+    writer.mkdir(LOCK, &PERSISTENT).await.expect("the directory is created");
     create_contender(&writer, 0).await;
     let mut stream = StreamClient::open(console).await;
     let view = View::Lock { path: ZnodePath::parse(LOCK).expect("a path") };
@@ -74,7 +74,7 @@ pub async fn measure(connect: &str, console: &Console, changes: usize, period: D
         let sent = Instant::now();
         match change % 2 {
             0 => create_contender(&writer, 1 + change / 2).await,
-            _ => writer.delete(&contender_path(1 + change / 2), None).await.expect("it goes"),
+            _ => writer.delete(&contender_path(1 + change / 2), None).await.expect("the waiter is deleted"),
         }
         let limit = Duration::from_secs(5);
         let event = tokio::time::timeout(limit, events.recv()).await.expect("an event in time");

@@ -154,7 +154,7 @@ type SharedFrames = Arc<Mutex<FrameCache>>;
 #[derive(Debug, Default)]
 struct FrameCache {
     frames: HashSet<Arc<[u8]>>,
-    /// The result of a sequence of frames, by their addresses.
+    /// The holders after a sequence of frames. The key consists of the frames' pointers.
     shown: HashMap<Vec<usize>, Holders>,
 }
 

@@ -8,7 +8,7 @@ use crate::Console;
 #[derive(Debug)]
 pub struct ScanResult {
     pub console: Console,
-    /// Until the mirror was live.
+    /// From the start of the process until the mirror was live.
     pub since_start: Duration,
     /// According to the console's metrics.
     pub scan_duration: Duration,

@@ -38,7 +38,7 @@ pub struct WriteRate {
 pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteRate {
     let probe = seeded_zookeeper::client(connect).await;
     zookeeper::put(&probe, PROBE, b"").await;
-    probe.mkdir(ROOT, &PERSISTENT).await.expect("the directory is made");
+    probe.mkdir(ROOT, &PERSISTENT).await.expect("the directory is created");
     let writers = connect_writers(connect).await;
     // Read at the end. Large enough for hours.
     let (update_sender, mut updates) = mpsc::channel(1 << 20);
@@ -112,7 +112,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
 
 pub async fn measure_without_console(connect: &str, span: Duration) -> f64 {
     let writers = connect_writers(connect).await;
-    writers[0].mkdir(ROOT, &PERSISTENT).await.expect("the directory is made");
+    writers[0].mkdir(ROOT, &PERSISTENT).await.expect("the directory is created");
     let (stop, done) = (CancellationToken::new(), AtomicU64::new(0));
     let writing =
         join_all(writers.iter().enumerate().map(|(n, client)| write_until_stopped(client, n, &stop, &done)));

@@ -51,7 +51,7 @@ final class Recipe {
     Action release;
     /** Whether `release` waits for others. The command returns immediately then. */
     boolean releaseBlocks;
-    /** Whether the library reports that it holds; null if it cannot describe. */
+    /** Whether the library reports that it holds; null if it cannot tell. */
     Holds holds = () -> null;
     Describe describe = reply -> { };
     final Map<String, Command> commands = new HashMap<>();
