@@ -205,11 +205,12 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     browser.close().await;
 }
 
-/// The target of the last redirect. The browser reports it with a delay.
+/// The browser reports redirects with a delay.
 async fn provider_redirect(browser: &Browser) -> String {
     let last_location = async || {
         let events = browser.network_events().await;
-        events.iter().rev().find_map(|event| header_values(event, "location").pop()).ok_or(())
+        let mut locations = events.iter().flat_map(|event| header_values(event, "location"));
+        locations.rfind(|location| location.contains("/authorize?")).ok_or(())
     };
     browser.wait_for("the console redirects to the provider", last_location).await
 }
