@@ -2,9 +2,8 @@
 
 use harness::{ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
-use zooscope_protocol::api::LockBody;
 use zooscope_protocol::view::Deadlock;
-use zooscope_protocol::{LockKind, LockMode, MemberState};
+use zooscope_protocol::{Lock, LockKind, LockMode, Member, MemberState};
 
 use crate::lock_fixture::{
     LockFixture, SharedLockFixture, assert_states, contender_names, contender_paths, identities, strings,
@@ -22,15 +21,15 @@ async fn mutex_passes_to_next_waiter() {
     let (path, peer) = ("/curator/mutex", &fixture.peer);
     let names = fixture.queue_contenders(path, &["InterProcessMutex"; 4], json!({})).await;
     let lock = fixture.verified_lock(path).await;
-    assert_eq!((lock.lock.kind, lock.lock.held_by, lock.lock.blocked), (LockKind::Mutex, 1, 3));
-    assert!(lock.lock.recipe.0.contains(&"curator.InterProcessMutex".to_owned()), "{}", lock.lock.recipe);
+    assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Mutex, 1, 3));
+    assert!(lock.recipe.0.contains(&"curator.InterProcessMutex".to_owned()), "{}", lock.recipe);
     assert_eq!(contender_paths(&lock), strings(&fixture.library_state(&names[0]).await["participants"]));
 
     for (holder, next) in names.iter().zip(&names[1..]) {
         fixture.hand_over(holder, &[next]).await;
         let lock = fixture.verified_lock(path).await;
         assert_eq!(contender_paths(&lock), strings(&fixture.library_state(next).await["participants"]));
-        assert_eq!(lock.lock.holders[0].session.unwrap().to_string(), fixture.session_of(next).await);
+        assert_eq!(lock.holders[0].session.unwrap().to_string(), fixture.session_of(next).await);
     }
     peer.start_acquiring(&names[0]).await;
     zookeeper::wait_for_children(&fixture.base.client().await, path, 2).await;
@@ -52,7 +51,7 @@ async fn reentrant_mutex_has_one_member() {
     peer.start_acquiring(&names[1]).await;
     zookeeper::wait_for_children(&fixture.base.client().await, path, 2).await;
     for _ in 0..2 {
-        let lock = fixture.verified_lock(path).await.lock;
+        let lock = fixture.verified_lock(path).await;
         assert_eq!((lock.held_by, lock.blocked), (1, 1));
         peer.release(&names[0]).await.unwrap();
         assert_eq!(peer.wait_for_state(&names[0], ObjectState::Holding).await.holds, Some(true));
@@ -70,7 +69,7 @@ async fn two_threads_of_one_client_do_not_deadlock() {
         peer.create("threads", thread, "InterProcessMutex", path, json!({})).await;
     }
     peer.queue_up(&fixture.base.client().await, path, &["thread 1", "thread 2"]).await;
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked), (1, 1));
     for body in lock.holders.iter().chain(&lock.waiters) {
         assert_eq!(body.session.unwrap().to_string(), session);
@@ -90,7 +89,7 @@ async fn revocation_request_keeps_holder() {
         peer.create_client(name, "InterProcessMutex", path, json!({"revocable": revocable})).await;
     }
     peer.queue_up(&fixture.base.client().await, path, &["revocable", "impatient"]).await;
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     let holder = lock.holders[0].clone();
     assert_eq!(holder.identity, None, "without data it can be revoked");
     let watches = fixture.watches().await;
@@ -116,7 +115,7 @@ async fn semaphore_mutex_is_shown_as_semaphore() {
     let path = "/curator/semaphore-mutex";
     let names = fixture.create_contenders(path, &["InterProcessSemaphoreMutex"; 3], json!({})).await;
     queue_for_leases(fixture, path, &names, 1).await;
-    let lock = wait_for_pending_lease(fixture, path).await.lock;
+    let lock = wait_for_pending_lease(fixture, path).await;
     assert_eq!((lock.kind, lock.capacity, lock.held_by, lock.blocked), (LockKind::Semaphore, Some(1), 1, 2));
     assert!(lock.recipe.0.contains(&"curator.InterProcessSemaphoreMutex".to_owned()), "{}", lock.recipe);
     fixture.hand_over(&names[0], &[&names[1]]).await;
@@ -133,13 +132,13 @@ async fn semaphore_has_at_most_one_pending_lease() {
     let (path, peer) = ("/curator/semaphore", &fixture.peer);
     let names = fixture.create_contenders(path, &["InterProcessSemaphoreV2"; 5], json!({"leases": 2})).await;
     queue_for_leases(fixture, path, &names[..2], 2).await;
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked), (2, 0));
     queue_for_leases(fixture, path, &names[2..], 0).await;
     let lock = wait_for_pending_lease(fixture, path).await;
-    assert_eq!((lock.lock.kind, lock.lock.capacity), (LockKind::Semaphore, Some(2)));
+    assert_eq!((lock.kind, lock.capacity), (LockKind::Semaphore, Some(2)));
     assert_eq!(contender_names(&lock)[..2], names[..2]);
-    let states: Vec<_> = lock.lock.waiters.iter().map(|member| member.state).collect();
+    let states: Vec<_> = lock.waiters.iter().map(|member| member.state).collect();
     assert_eq!(states, [MemberState::Pending, MemberState::Waiting, MemberState::Waiting]);
     let leases = ["/curator/semaphore/locks", "/curator/semaphore/leases"];
     for part in leases {
@@ -149,7 +148,7 @@ async fn semaphore_has_at_most_one_pending_lease() {
     assert_eq!(fixture.library_state(&names[0]).await["participants"].as_array().unwrap().len(), 3);
 
     fixture.hand_over(&names[1], &[&names[2]]).await;
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked), (2, 2));
     peer.command(json!({"do": "end", "client": names[0]})).await;
     peer.wait_for_state(&names[3], ObjectState::Holding).await;
@@ -163,14 +162,14 @@ async fn semaphore_capacity_follows_shared_count() {
     let count = json!({"leases": 1, "count_path": "/curator/size"});
     let names = fixture.create_contenders(path, &["InterProcessSemaphoreV2"; 3], count).await;
     queue_for_leases(fixture, path, &names, 1).await;
-    let lock = wait_for_pending_lease(fixture, path).await.lock;
+    let lock = wait_for_pending_lease(fixture, path).await;
     assert_eq!((lock.capacity, lock.held_by, lock.blocked), (Some(1), 1, 2));
     fixture.assert_not_recognised("/curator/size").await;
     peer.command(json!({"do": "resize", "object": names[0], "leases": 2})).await;
     peer.wait_for_state(&names[1], ObjectState::Holding).await;
     // Only the third client's pending lease shows that the semaphore is full.
     eventually("two hold and one waits", TIMEOUT, async || {
-        let lock = fixture.verified_lock(path).await.lock;
+        let lock = fixture.verified_lock(path).await;
         let state = (lock.capacity, lock.held_by, lock.blocked);
         if state == (Some(2), 2, 1) { Ok(()) } else { Err(state) }
     })
@@ -178,10 +177,10 @@ async fn semaphore_capacity_follows_shared_count() {
 }
 
 /// Only the pending lease of the first waiter shows that the semaphore is full.
-pub(crate) async fn wait_for_pending_lease(fixture: &LockFixture, path: &str) -> LockBody {
+pub(crate) async fn wait_for_pending_lease(fixture: &LockFixture, path: &str) -> Lock {
     eventually("the first waiter's lease is pending", TIMEOUT, async || {
         let lock = fixture.verified_lock(path).await;
-        let first = lock.lock.waiters.first().map(|member| member.state);
+        let first = lock.waiters.first().map(|member| member.state);
         if first == Some(MemberState::Pending) { Ok(lock) } else { Err(first) }
     })
     .await
@@ -207,18 +206,18 @@ async fn read_write_lock_orders_readers_and_writers() {
     let kinds = ["ReadLock", "ReadLock", "WriteLock", "ReadLock", "WriteLock", "ReadLock"];
     let names = fixture.queue_contenders(path, &kinds, json!({})).await;
     let lock = fixture.verified_lock(path).await;
-    assert_eq!((lock.lock.kind, lock.lock.held_by, lock.lock.blocked), (LockKind::ReadWrite, 2, 4));
+    assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::ReadWrite, 2, 4));
     assert_eq!(contender_names(&lock), names);
-    let first_writer = lock.lock.waiters[0].path.clone();
+    let first_writer = lock.waiters[0].path.clone();
     for reader in [1, 3] {
-        let reader = &lock.lock.waiters[reader];
+        let reader = &lock.waiters[reader];
         assert_eq!((reader.mode, reader.waits_for.as_ref()), (LockMode::Read, Some(&first_writer)));
     }
     fixture.peer.release(&names[0]).await.unwrap();
     fixture.wait_for_order(path, &[&names[1]], &[&names[2], &names[3], &names[4], &names[5]]).await;
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[1], &[&names[2]]).await;
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.holders[0].mode), (1, LockMode::Write));
     fixture.hand_over(&names[2], &[&names[3]]).await;
     fixture.wait_for_order(path, &[&names[3]], &[&names[4], &names[5]]).await;
@@ -236,12 +235,12 @@ async fn downgraded_writer_holds_twice() {
     let names = fixture.queue_contenders(path, &["WriteLock", "ReadLock"], json!({})).await;
     peer.command(json!({"do": "downgrade", "object": names[0]})).await;
     fixture.wait_for_order(path, &[&names[0], &names[0]], &[&names[1]]).await;
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     let modes: Vec<_> = lock.holders.iter().map(|member| member.mode).collect();
     assert_eq!((modes, lock.held_by, lock.blocked), (vec![LockMode::Write, LockMode::Read], 2, 1));
     fixture.hand_over(&names[0], &[&names[1]]).await;
     assert_eq!(peer.wait_for_state(&names[0], ObjectState::Holding).await.holds, Some(true));
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked), (2, 0));
     assert_states(&lock.holders, MemberState::Holding);
 }
@@ -263,23 +262,13 @@ async fn multi_lock_is_shown_at_each_path() {
     peer.start_acquiring("holds c, wants a").await;
     let [first, second] = ["holds a and b@/curator/multi-a", "holds c, wants a@/curator/multi-c"];
     let (first, second) = (fixture.session_of(first).await, fixture.session_of(second).await);
-    eventually("it holds one lock and waits for the other", TIMEOUT, async || {
-        let mut state = Vec::new();
-        for path in [a, b, c] {
-            let lock = fixture.console().lock(path).await;
-            let sessions = |members: &[zooscope_protocol::Member]| {
-                members.iter().map(|member| member.session.unwrap().to_string()).collect::<Vec<_>>()
-            };
-            state.push(lock.map(|lock| (sessions(&lock.lock.holders), sessions(&lock.lock.waiters))));
-        }
-        let expected = [
-            Some((vec![first.clone()], vec![second.clone()])),
-            Some((vec![first.clone()], vec![])),
-            Some((vec![second.clone()], vec![])),
-        ];
-        if state == expected { Ok(()) } else { Err(state) }
-    })
-    .await;
+    let sessions = |members: &[Member]| -> Vec<String> {
+        members.iter().map(|member| member.session.unwrap().to_string()).collect()
+    };
+    for (path, holder, waiters) in [(a, &*first, vec![&*second]), (b, &first, vec![]), (c, &second, vec![])] {
+        let matches = |lock: &Lock| sessions(&lock.holders) == [holder] && sessions(&lock.waiters) == waiters;
+        fixture.console().wait_for_lock(path, matches).await;
+    }
     peer.release("holds a and b").await.unwrap();
     peer.wait_for_state("holds c, wants a@/curator/multi-a", ObjectState::Holding).await;
     for path in [a, c] {
@@ -295,12 +284,12 @@ async fn elections_have_one_leader() {
         let names = fixture.queue_contenders(path, &[kind; 3], json!({})).await;
         for leader in 0..2 {
             let lock = fixture.verified_lock(path).await;
-            assert!(lock.lock.recipe.0.contains(&format!("curator.{kind}")), "{}", lock.lock.recipe);
+            assert!(lock.recipe.0.contains(&format!("curator.{kind}")), "{}", lock.recipe);
             let state = fixture.library_state(&names[leader]).await;
             assert_eq!(state["leader"], *names[leader]);
             assert_eq!(contender_names(&lock), strings(&state["participants"]));
             // A LeaderSelector is stored like a mutex.
-            assert_eq!(lock.lock.kind == LockKind::Election, kind == "LeaderLatch");
+            assert_eq!(lock.kind == LockKind::Election, kind == "LeaderLatch");
             fixture.hand_over(&names[leader], &[&names[leader + 1]]).await;
         }
         fixture.peer.release(&names[2]).await.unwrap();

@@ -34,7 +34,7 @@ async fn cure_frees_wedged_semaphore() {
     let (path, peer) = ("/cured/semaphore", &fixture.peer);
     let names = fixture.create_contenders(path, &["InterProcessSemaphoreV2"; 3], json!({"leases": 1})).await;
     curator_recipes::queue_for_leases(fixture, path, &names, 1).await;
-    let lock = curator_recipes::wait_for_pending_lease(fixture, path).await.lock;
+    let lock = curator_recipes::wait_for_pending_lease(fixture, path).await;
     // Deleting the first znode of the inner lock is what wedges the semaphore.
     let observer = fixture.base.client().await;
     let session = lock.waiters[0].session;

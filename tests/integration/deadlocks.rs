@@ -138,7 +138,7 @@ async fn unnamed_kazoo_locks_do_not_deadlock() {
     let waiter = create_object(&peer, "second", "Lock", "/unnamed", json!({"identifier": null})).await;
     peer.hold(&holder).await;
     acquire_in(&fixture, &peer, &waiter, "/unnamed", 2).await;
-    let lock = matching_lock(&fixture.console, &peer, "/unnamed").await.lock;
+    let lock = matching_lock(&fixture.console, &peer, "/unnamed").await;
     assert_eq!((&lock.holders[0].identity, &lock.waiters[0].identity), (&None, &None));
     assert_no_deadlock(&fixture, &[(&second, &first)]).await;
 }
@@ -151,7 +151,7 @@ async fn curator_clients_on_one_host_do_not_deadlock() {
     let waiter = create_object(&peer, "second", "InterProcessMutex", "/host", json!({})).await;
     peer.hold(&holder).await;
     acquire_in(&fixture, &peer, &waiter, "/host", 2).await;
-    let lock = matching_lock(&fixture.console, &peer, "/host").await.lock;
+    let lock = matching_lock(&fixture.console, &peer, "/host").await;
     let (holder, waiter) = (&lock.holders[0], &lock.waiters[0]);
     assert_eq!(holder.identity, waiter.identity, "both use their host's address");
     assert_no_deadlock(&fixture, &[(&second, &first)]).await;
@@ -165,7 +165,7 @@ async fn concurrent_readers_both_hold() {
         let name = create_object(&peer, client, "ReadLock", "/shared", json!({})).await;
         peer.hold(&name).await;
     }
-    let lock = matching_lock(&fixture.console, &peer, "/shared").await.lock;
+    let lock = matching_lock(&fixture.console, &peer, "/shared").await;
     assert_eq!((lock.held_by, lock.blocked), (2, 0));
     assert_no_deadlock(&fixture, &[]).await;
 }

@@ -22,10 +22,10 @@ async fn lock_passes_to_next_waiter() {
     let (path, peer) = ("/kazoo/lock", &fixture.peer);
     let names = fixture.queue_contenders(path, &["Lock"; 4], json!({})).await;
     let lock = fixture.verified_lock(path).await;
-    assert_eq!((lock.lock.kind, lock.lock.held_by, lock.lock.blocked), (LockKind::Mutex, 1, 3));
-    assert!(lock.lock.recipe.0.contains(&"kazoo.Lock".to_owned()), "{}", lock.lock.recipe);
+    assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Mutex, 1, 3));
+    assert!(lock.recipe.0.contains(&"kazoo.Lock".to_owned()), "{}", lock.recipe);
     assert_eq!(contender_names(&lock), strings(&fixture.library_state(&names[0]).await["contenders"]));
-    assert!(lock.lock.held_seen, "the console has seen the acquisition");
+    assert!(lock.held_seen, "the console has seen the acquisition");
 
     for (holder, next) in names.iter().zip(&names[1..]) {
         fixture.hand_over(holder, &[next]).await;
@@ -71,12 +71,12 @@ async fn read_write_lock_orders_readers_and_writers() {
     let kinds = ["ReadLock", "ReadLock", "WriteLock", "ReadLock", "WriteLock"];
     let names = fixture.queue_contenders(path, &kinds, json!({})).await;
     let lock = fixture.verified_lock(path).await;
-    assert_eq!((lock.lock.kind, lock.lock.held_by, lock.lock.blocked), (LockKind::ReadWrite, 2, 3));
+    assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::ReadWrite, 2, 3));
     assert_eq!(contender_names(&lock), strings(&fixture.library_state(&names[2]).await["contenders"]));
-    let modes: Vec<_> = lock.lock.waiters.iter().map(|member| member.mode).collect();
+    let modes: Vec<_> = lock.waiters.iter().map(|member| member.mode).collect();
     assert_eq!(modes, [LockMode::Write, LockMode::Read, LockMode::Write]);
-    let [writer, reader, last] = [0, 1, 2].map(|index| &lock.lock.waiters[index]);
-    let before = &lock.lock.holders[1].path;
+    let [writer, reader, last] = [0, 1, 2].map(|index| &lock.waiters[index]);
+    let before = &lock.holders[1].path;
     assert_eq!(writer.waits_for.as_ref(), Some(before), "the contender before it");
     assert_eq!(reader.waits_for.as_ref(), Some(&writer.path), "a reader waits for the writer");
     assert_eq!(last.waits_for.as_ref(), Some(&reader.path));
@@ -85,7 +85,7 @@ async fn read_write_lock_orders_readers_and_writers() {
     fixture.wait_for_order(path, &[&names[1]], &[&names[2], &names[3], &names[4]]).await;
     fixture.verified_lock(path).await;
     fixture.hand_over(&names[1], &[&names[2]]).await;
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.held_by, lock.blocked, lock.holders[0].mode), (1, 2, LockMode::Write));
     fixture.hand_over(&names[2], &[&names[3]]).await;
     fixture.verified_lock(path).await;
@@ -100,7 +100,7 @@ async fn semaphore_includes_its_inner_lock() {
     let names = fixture.create_contenders(path, &["Semaphore"; 5], json!({"leases": 2})).await;
     let observer = fixture.base.client().await;
     peer.hold(&names[0]).await;
-    let lock = fixture.verified_lock(path).await.lock;
+    let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.kind, lock.capacity, lock.held_by), (LockKind::Semaphore, Some(2), 1));
     peer.hold(&names[1]).await;
     for (ahead, name) in names[2..].iter().enumerate() {
@@ -111,14 +111,14 @@ async fn semaphore_includes_its_inner_lock() {
     let reported = fixture.library_state(&names[0]).await;
     let mut holders = strings(&reported["holders"]);
     holders.sort_unstable();
-    assert_eq!(identities(&lock.lock.holders), holders, "sorted by name");
+    assert_eq!(identities(&lock.holders), holders, "sorted by name");
     // kazoo returns the data of the inner lock in Python's notation for bytes.
     let waiters = strings(&reported["waiters"])
         .into_iter()
         .map(|text| text.trim_start_matches("b'").trim_end_matches('\''));
-    assert_eq!(identities(&lock.lock.waiters), waiters.collect::<Vec<_>>());
-    assert_eq!((lock.lock.held_by, lock.lock.blocked), (2, 3));
-    let [first, second] = [0, 1].map(|index| &lock.lock.waiters[index]);
+    assert_eq!(identities(&lock.waiters), waiters.collect::<Vec<_>>());
+    assert_eq!((lock.held_by, lock.blocked), (2, 3));
+    let [first, second] = [0, 1].map(|index| &lock.waiters[index]);
     assert_eq!(first.waits_for.as_ref().unwrap().as_str(), path, "the first waits for a lease");
     assert_eq!(second.waits_for.as_ref(), Some(&first.path));
     let inner = fixture.console().lock("/kazoo/semaphore-__lock__").await;
@@ -140,7 +140,7 @@ async fn election_has_one_leader() {
     let path = "/kazoo/election";
     let names = fixture.queue_contenders(path, &["Election"; 3], json!({})).await;
     let lock = fixture.verified_lock(path).await;
-    assert!(lock.lock.recipe.0.contains(&"kazoo.Election".to_owned()), "{}", lock.lock.recipe);
+    assert!(lock.recipe.0.contains(&"kazoo.Election".to_owned()), "{}", lock.recipe);
     assert_eq!(contender_names(&lock), strings(&fixture.library_state(&names[0]).await["contenders"]));
     fixture.hand_over(&names[0], &[&names[1]]).await;
     let lock = fixture.verified_lock(path).await;

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::api::{LockBody, QueueBody};
+use zooscope_protocol::api::QueueBody;
 use zooscope_protocol::{Action, Lock, LockKind, Member, MemberState, Plan, SessionId};
 
 #[derive(Debug)]
@@ -58,12 +58,12 @@ impl LockFixture {
     }
 
     /// The lock, once holders, waiters and watches match what the library and the server report.
-    pub(crate) async fn verified_lock(&self, path: &str) -> LockBody {
+    pub(crate) async fn verified_lock(&self, path: &str) -> Lock {
         eventually(&format!("the watches at {path} match"), TIMEOUT, async || {
             let lock = matching_lock(self.console(), &self.peer, path).await;
             let watches = self.watches().await;
             let expected: BTreeMap<_, _> =
-                lock.lock.waiters.iter().filter_map(|waiter| expected_watch(path, waiter)).collect();
+                lock.waiters.iter().filter_map(|waiter| expected_watch(path, waiter)).collect();
             let actual: BTreeMap<_, _> = expected
                 .keys()
                 .map(|session: &String| {
@@ -137,7 +137,7 @@ impl LockFixture {
             peer.start_acquiring(name).await;
             zookeeper::wait_for_children(&self.base.client().await, path, index + 1).await;
         }
-        let lock = self.verified_lock(path).await.lock;
+        let lock = self.verified_lock(path).await;
         assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Barrier, 0, 2));
         assert!(lock.recipe.0.contains(&format!("{library}.{kind}")), "{}", lock.recipe);
         for waiter in &lock.waiters {
@@ -147,7 +147,7 @@ impl LockFixture {
         for name in &names {
             peer.wait_for_state(name, ObjectState::Holding).await;
         }
-        let lock = self.verified_lock(path).await.lock;
+        let lock = self.verified_lock(path).await;
         assert_eq!((lock.kind, lock.held_by, lock.blocked), (LockKind::Barrier, 3, 0));
         for name in &names {
             peer.release(name).await.unwrap();
@@ -202,7 +202,7 @@ impl LockFixture {
     /// `holder` is the position of the holder to release.
     pub(crate) async fn force_release(&self, path: &str, holder: usize) -> Plan {
         let lock = matching_lock(self.console(), &self.peer, path).await;
-        let member = lock.lock.holders[holder].clone();
+        let member = lock.holders[holder].clone();
         self.assert_planned_effects(&[path], &release_action(&member), &[member.session.unwrap()]).await
     }
 
@@ -225,14 +225,9 @@ impl LockFixture {
         let (plan, _) = self.console().execute_action(action).await;
         // The reply waits until the mirror shows the outcome.
         for path in paths {
-            let reported = self.console().lock(path).await;
-            let is_released = |body: &LockBody| {
-                body.lock
-                    .holders
-                    .iter()
-                    .all(|holder| plan.deleted_znodes().all(|znode| znode.czxid != holder.czxid))
-            };
-            assert!(reported.as_ref().is_none_or(is_released), "{path}");
+            for holder in self.console().lock(path).await.into_iter().flat_map(|body| body.lock.holders) {
+                assert!(plan.deleted_znodes().all(|znode| znode.czxid != holder.czxid), "{path}");
+            }
         }
         let predicted = plan.effects.iter().filter(|clause| clause.code == "next_holder");
         let predicted: BTreeSet<String> = predicted.map(|clause| session_in(&clause.sentence)).collect();
@@ -265,7 +260,7 @@ impl LockFixture {
         self.peer.release(object).await.unwrap_or_else(|error| panic!("{object} cannot release: {error}"));
         let lock = matching_lock(self.console(), &self.peer, path).await;
         assert_eq!(holder_paths(self, path).await, before, "{path}: the new holder keeps the lock");
-        assert!(!lock.lock.holders.is_empty() || before.is_empty());
+        assert!(!lock.holders.is_empty() || before.is_empty());
     }
 
     async fn object_states(&self, paths: &[&str]) -> BTreeMap<String, (String, ObjectState)> {
@@ -278,17 +273,8 @@ impl LockFixture {
     pub(crate) async fn force_release_down_the_queue(&self, path: &str, kind: &str) {
         let names = self.queue_contenders(path, &[kind; 3], json!({})).await;
         let plan = self.force_release(path, 0).await;
-        assert_eq!(
-            clause_codes(&plan),
-            [
-                "old_holder_not_told",
-                "no_undo",
-                "next_holder",
-                "still_waiting",
-                "old_release",
-                "session_lives"
-            ]
-        );
+        let expected = "old_holder_not_told no_undo next_holder still_waiting old_release session_lives";
+        assert_eq!(clause_codes(&plan).join(" "), expected);
         self.release_lost_lock(path, &names[0]).await;
         let plan = self.force_release(path, 0).await;
         assert!(plan.effects[0].sentence.contains(&self.session_of(&names[2]).await));
@@ -345,14 +331,13 @@ pub(crate) fn identities(members: &[Member]) -> Vec<&str> {
 }
 
 /// Holders first.
-pub(crate) fn contender_names(lock: &LockBody) -> Vec<&str> {
-    let (holders, waiters) = (identities(&lock.lock.holders), identities(&lock.lock.waiters));
-    [holders, waiters].concat()
+pub(crate) fn contender_names(lock: &Lock) -> Vec<&str> {
+    [identities(&lock.holders), identities(&lock.waiters)].concat()
 }
 
 /// Holders first.
-pub(crate) fn contender_paths(lock: &LockBody) -> Vec<&str> {
-    lock.lock.holders.iter().chain(&lock.lock.waiters).map(|member| member.path.as_str()).collect()
+pub(crate) fn contender_paths(lock: &Lock) -> Vec<&str> {
+    lock.holders.iter().chain(&lock.waiters).map(|member| member.path.as_str()).collect()
 }
 
 pub(crate) fn strings(reply: &Value) -> Vec<&str> {
@@ -364,22 +349,18 @@ pub(crate) fn assert_states(members: &[Member], state: MemberState) {
 }
 
 /// Waits until the console shows the holders and waiters that the library reports.
-pub(crate) async fn matching_lock(console: &Console, peer: &Peer, path: &str) -> LockBody {
+pub(crate) async fn matching_lock(console: &Console, peer: &Peer, path: &str) -> Lock {
     eventually(&format!("{path} matches {}", peer.library), TIMEOUT, async || {
         let report = peer.report().await;
-        let lock = console.lock(path).await;
-        let shown =
-            lock.as_ref().map(|lock| (session_ids(&lock.lock.holders), session_ids(&lock.lock.waiters)));
+        let lock = console.lock(path).await.ok_or("no lock")?.lock;
+        let shown = (session_ids(&lock.holders), session_ids(&lock.waiters));
         let reported = (report.holders(path), report.waiters(path));
-        match (lock, shown) {
-            (Some(lock), Some(shown)) if shown == reported => Ok(lock),
-            (_, shown) => Err(format!("the console shows {shown:?}, the library reports {reported:?}")),
-        }
+        if shown == reported { Ok(lock) } else { Err(format!("shown {shown:?}, reported {reported:?}")) }
     })
     .await
 }
 
-pub(crate) fn session_ids(members: &[Member]) -> BTreeSet<String> {
+fn session_ids(members: &[Member]) -> BTreeSet<String> {
     members.iter().filter_map(|member| member.session).map(|session| session.to_string()).collect()
 }
 
@@ -394,7 +375,7 @@ pub(crate) fn clause_codes(plan: &Plan) -> Vec<&str> {
 
 async fn holder_paths(fixture: &LockFixture, path: &str) -> BTreeSet<String> {
     let lock = fixture.console().lock(path).await;
-    let holders = lock.into_iter().flat_map(|lock| lock.lock.holders);
+    let holders = lock.into_iter().flat_map(|body| body.lock.holders);
     holders.map(|holder| holder.path.to_string()).collect()
 }
 

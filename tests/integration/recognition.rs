@@ -31,13 +31,13 @@ async fn unknown_lock_is_found_by_its_watches() {
 
     drop(killed);
     peer.wait_for_state("second", ObjectState::Holding).await;
-    assert_eq!(matching_lock(console, &peer, path).await.lock.blocked, 2);
+    assert_eq!(matching_lock(console, &peer, path).await.blocked, 2);
     peer.release("second").await.unwrap();
     peer.wait_for_state("third", ObjectState::Holding).await;
     peer.release("third").await.unwrap();
     peer.wait_for_state("fourth", ObjectState::Holding).await;
     // A single contender has no watches.
-    assert_eq!(matching_lock(console, &peer, path).await.lock.held_by, 1);
+    assert_eq!(matching_lock(console, &peer, path).await.held_by, 1);
 }
 
 #[tokio::test]

@@ -5,9 +5,8 @@ use std::time::{Duration, Instant};
 use harness::{ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::api::LockBody;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
-use zooscope_protocol::{Action, MemberState, RefusalCode, Target};
+use zooscope_protocol::{Action, Lock, MemberState, RefusalCode, Target};
 
 use crate::curator_recipes::{fixture, queue_for_leases, wait_for_pending_lease};
 use crate::lock_fixture::{LockFixture, clause_codes, matching_lock, release_action};
@@ -33,7 +32,7 @@ async fn released_semaphore_lease_passes_to_next() {
     ] {
         let names = fixture.create_contenders(path, &[kind; 4], json!({"leases": leases})).await;
         queue_for_leases(fixture, path, &names, leases).await;
-        let lock = wait_for_pending_lease(fixture, path).await.lock;
+        let lock = wait_for_pending_lease(fixture, path).await;
         for waiter in &lock.waiters {
             let refused = fixture.console().plan(&release_action(waiter)).await.unwrap_err();
             let inner = waiter.state == MemberState::Waiting;
@@ -42,7 +41,7 @@ async fn released_semaphore_lease_passes_to_next() {
         }
         fixture.force_release(path, 0).await;
         fixture.release_lost_lock(path, &names[0]).await;
-        let lock = matching_lock(fixture.console(), &fixture.peer, path).await.lock;
+        let lock = matching_lock(fixture.console(), &fixture.peer, path).await;
         assert_eq!(lock.held_by as usize, leases, "all leases are used");
         fixture.force_release(path, 0).await;
         fixture.release_lost_lock(path, &names[1]).await;
@@ -58,7 +57,8 @@ async fn released_election_has_second_leader() {
     let Some(fixture) = fixture().await else { return };
     for (path, kind) in [("/freed/latch", "LeaderLatch"), ("/freed/selector", "LeaderSelector")] {
         let names = fixture.queue_contenders(path, &[kind; 3], json!({})).await;
-        let revoke = remedy(&fixture.verified_lock(path).await, RemedyKind::Revoke);
+        fixture.verified_lock(path).await;
+        let revoke = remedy(fixture, path, RemedyKind::Revoke).await;
         assert!(!revoke.offered, "{path}: {revoke:?}");
         fixture.force_release(path, 0).await;
         fixture.release_lost_lock(path, &names[0]).await;
@@ -99,17 +99,13 @@ async fn evict_releases_multi_lock_at_all_paths() {
     }
 }
 
-fn remedy(lock: &LockBody, kind: RemedyKind) -> Remedy {
-    let remedies = &lock.remedies.as_ref().unwrap()[0].remedies;
+async fn remedy(fixture: &LockFixture, path: &str, kind: RemedyKind) -> Remedy {
+    let remedies = fixture.console().lock(path).await.unwrap().remedies.unwrap().remove(0).remedies;
     remedies.iter().find(|remedy| remedy.kind == kind).unwrap().clone()
 }
 
 /// `holder` has the options of the first contender.
-async fn create_holder_and_waiter(
-    fixture: &LockFixture,
-    path: &str,
-    holder: Value,
-) -> (LockBody, [String; 2]) {
+async fn create_holder_and_waiter(fixture: &LockFixture, path: &str, holder: Value) -> (Lock, [String; 2]) {
     let names = [format!("{path}#holder"), format!("{path}#waiter")];
     let client = json!({"do": "client", "client": names[0], "default_data": holder["default_data"]});
     fixture.peer.command(client).await;
@@ -124,13 +120,13 @@ async fn create_holder_and_waiter(
 async fn revocable_holder_releases_when_asked() {
     let Some(fixture) = fixture().await else { return };
     let path = "/asked/listens";
-    let (lock, names) =
+    let (_, names) =
         create_holder_and_waiter(fixture, path, json!({"revocable": true, "releases_on_request": true}))
             .await;
-    let revoke = remedy(&lock, RemedyKind::Revoke);
+    let revoke = remedy(fixture, path, RemedyKind::Revoke).await;
     assert!(revoke.offered, "{revoke:?}");
     let stop = eventually("the client's address is known", TIMEOUT, async || {
-        let stop = remedy(&fixture.console().lock(path).await.unwrap(), RemedyKind::Stop);
+        let stop = remedy(fixture, path, RemedyKind::Stop).await;
         if stop.client.is_some() { Ok(stop) } else { Err(stop) }
     })
     .await;
@@ -156,7 +152,7 @@ async fn ignored_revocation_is_reported() {
     let (lock, names) = create_holder_and_waiter(fixture, path, json!({"revocable": true})).await;
     let start = Instant::now();
     let (_, executed) =
-        fixture.console().execute_action(&Action::Revoke(Target::from(&lock.lock.holders[0]))).await;
+        fixture.console().execute_action(&Action::Revoke(Target::from(&lock.holders[0]))).await;
     assert_eq!(executed.gone, Some(false));
     assert!(start.elapsed() < Duration::from_secs(30));
     assert_eq!(fixture.library_state(&names[0]).await["revocations"], 1);
@@ -169,18 +165,18 @@ async fn ignored_revocation_is_reported() {
 async fn non_revocable_holder_is_not_asked() {
     let Some(fixture) = fixture().await else { return };
     // By default Curator writes the client's address as data.
-    let (lock, _) = create_holder_and_waiter(fixture, "/asked/plain", json!({})).await;
-    let revoke = remedy(&lock, RemedyKind::Revoke);
+    create_holder_and_waiter(fixture, "/asked/plain", json!({})).await;
+    let revoke = remedy(fixture, "/asked/plain", RemedyKind::Revoke).await;
     assert!(!revoke.offered && revoke.why.contains("has data"), "{revoke:?}");
     // Without data it could be asked, but it doesn't watch its znode.
     let (lock, names) = create_holder_and_waiter(fixture, "/asked/deaf", json!({"default_data": ""})).await;
     let revocation = eventually("the missing watch is known", Duration::from_secs(30), async || {
-        let revocation = remedy(&fixture.console().lock("/asked/deaf").await.unwrap(), RemedyKind::Revoke);
+        let revocation = remedy(fixture, "/asked/deaf", RemedyKind::Revoke).await;
         if revocation.offered { Err(revocation) } else { Ok(revocation) }
     })
     .await;
     assert!(revocation.why.contains("does not watch its own znode"), "{revocation:?}");
-    let holder = &lock.lock.holders[0];
+    let holder = &lock.holders[0];
     let refused = fixture.console().plan(&Action::Revoke(holder.into())).await.unwrap_err();
     assert_eq!(refused.code, RefusalCode::NotAllowed);
     let (data, _) = fixture.base.client().await.get_data(holder.path.as_str()).await.unwrap();

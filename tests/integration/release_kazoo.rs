@@ -32,13 +32,13 @@ async fn released_semaphore_lease_passes_to_next() {
         fixture.peer.start_acquiring(name).await;
         zookeeper::wait_for_children(&observer, "/freed/semaphore-__lock__", index + 1).await;
     }
-    let lock = matching_lock(fixture.console(), &fixture.peer, path).await.lock;
+    let lock = matching_lock(fixture.console(), &fixture.peer, path).await;
     let inner = fixture.console().plan(&release_action(&lock.waiters[0])).await.unwrap_err();
     assert!(inner.detail.contains("inner lock"), "{}", inner.detail);
     let old = &lock.holders[0].identity.clone().unwrap();
     fixture.force_release(path, 0).await;
     fixture.release_lost_lock(path, old).await;
-    let lock = matching_lock(fixture.console(), &fixture.peer, path).await.lock;
+    let lock = matching_lock(fixture.console(), &fixture.peer, path).await;
     assert_eq!((lock.held_by, lock.blocked), (2, 1), "all leases are used");
     let old = &lock.holders[0].identity.clone().unwrap();
     fixture.force_release(path, 0).await;
