@@ -35,23 +35,23 @@ async fn assert_no_leak(
         assert!(!log.contains(secret.as_str()), "{what}: {name} was logged: {log}");
         for event in events.iter() {
             let (method, params) = (event["method"].as_str().unwrap_or_default(), &event["params"]);
-            let mut places = vec![("an address", params["request"]["url"].to_string())];
+            let mut exposed = vec![("an address", params["request"]["url"].to_string())];
             for key in ["url", "documentURL"] {
-                places.push((key, params[key].to_string()));
+                exposed.push((key, params[key].to_string()));
             }
-            places.push(("a Referer", header_values(event, "referer").concat()));
+            exposed.push(("a Referer", header_values(event, "referer").concat()));
             let sent = &params["request"]["postData"];
             let signs_in = params["request"]["url"].as_str().is_some_and(|url| {
                 ["/api/v1/login", "/api/v1/session/step-up"].iter().any(|path| url.ends_with(path))
             });
             if !(signs_in && *name == "the password") {
-                places.push(("a body", sent.to_string()));
+                exposed.push(("a body", sent.to_string()));
             }
             if method == "Network.webSocketFrameSent" || method == "Network.webSocketFrameReceived" {
-                places.push(("a frame", params["response"]["payloadData"].to_string()));
+                exposed.push(("a frame", params["response"]["payloadData"].to_string()));
             }
-            for (place, text) in places {
-                assert!(!text.contains(secret.as_str()), "{what}: {name} is in {place}: {method} {text}");
+            for (source, text) in exposed {
+                assert!(!text.contains(secret.as_str()), "{what}: {name} is in {source}: {method} {text}");
             }
         }
     }

@@ -58,7 +58,7 @@ impl StreamClient {
 
     /// Reads until the console closes the stream. Returns the reason and the close code.
     pub async fn wait_until_closed(&mut self, limit: Duration) -> (Option<String>, Option<u16>) {
-        let ended = tokio::time::timeout(limit, async {
+        let closed = tokio::time::timeout(limit, async {
             let (mut reason, mut code) = (None, None);
             while let Some(Ok(message)) = self.socket.next().await {
                 let message = match message {
@@ -76,7 +76,7 @@ impl StreamClient {
             }
             (reason, code)
         });
-        ended.await.unwrap_or_else(|_| panic!("the stream is still open after {limit:?}"))
+        closed.await.unwrap_or_else(|_| panic!("the stream is still open after {limit:?}"))
     }
 
     pub async fn subscribe(&mut self, view: View) -> SubscriptionId {

@@ -188,8 +188,8 @@ async fn interrupted_change_gets_an_outcome() {
         console.wait_until_live(TIMEOUT).await;
         let found = eventually("the outcome is known", TIMEOUT, async || {
             let items = console.audit().await.items;
-            let mut entries_of_path = items.iter().filter(|line| line.path.as_deref() == Some(&path));
-            entries_of_path.find_map(|line| line.outcome.clone()).ok_or(())
+            let mut entries_of_path = items.iter().filter(|logged| logged.path.as_deref() == Some(&path));
+            entries_of_path.find_map(|logged| logged.outcome.clone()).ok_or(())
         })
         .await;
         assert_eq!(found, outcome);

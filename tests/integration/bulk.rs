@@ -49,13 +49,13 @@ async fn bulk_skips_changed_items() {
     assert_eq!(again.began, started.began, "a repeated request starts nothing");
     let other = console.start_bulk(&plan.digest, &confirmation("130", "other")).await.unwrap_err();
     assert_eq!(other.code, RefusalCode::BadRequest);
-    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((ended.state, ended.done, ended.changed), (BulkState::Done, 127, 3), "{ended:?}");
-    assert_eq!((ended.failed, ended.left), (0, 0), "{ended:?}");
-    assert_eq!(ended.results.len(), 130);
-    let batches: BTreeSet<_> = ended.results.iter().filter_map(|result| result.audit_id.clone()).collect();
+    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((finished.state, finished.done, finished.changed), (BulkState::Done, 127, 3), "{finished:?}");
+    assert_eq!((finished.failed, finished.left), (0, 0), "{finished:?}");
+    assert_eq!(finished.results.len(), 130);
+    let batches: BTreeSet<_> = finished.results.iter().filter_map(|result| result.audit_id.clone()).collect();
     assert!(batches.len() >= 3, "each batch has its own audit entry");
-    for result in ended.results.iter().filter(|result| result.outcome == BulkOutcome::Done) {
+    for result in finished.results.iter().filter(|result| result.outcome == BulkOutcome::Done) {
         assert!(result.created.as_ref().unwrap().as_str().starts_with("/bulk/queue-dead-letter/letter-"));
     }
     let all = count_items(&client, &["/bulk/queue", "/bulk/queue-dead-letter"]).await;
@@ -66,8 +66,8 @@ async fn bulk_skips_changed_items() {
     let replay = bulk_request(BulkAction::Replay {}, "/bulk/queue-dead-letter", None);
     let plan = console.plan_bulk(&replay).await.unwrap();
     console.start_bulk(&plan.digest, &confirmation("127", "back")).await.unwrap();
-    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((ended.done, ended.state), (127, BulkState::Done));
+    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((finished.done, finished.state), (127, BulkState::Done));
     assert_eq!(count_items(&client, &["/bulk/queue"]).await.values().sum::<usize>(), 188);
     let list: Vec<BulkProgress> = console.get_json("/clusters/test/bulk").await;
     assert_eq!(list.len(), 2);
@@ -100,8 +100,8 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
     let stopping = console.post(&format!("/clusters/test/bulk/{}/stop", plan.digest), &json!({})).await;
     assert_eq!(stopping.status, 200, "{}", stopping.text);
     console.disarm_failpoint();
-    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((ended.state, ended.done, ended.left), (BulkState::Stopped, 150, 249));
+    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((finished.state, finished.done, finished.left), (BulkState::Stopped, 150, 249));
     assert_eq!(count_items(&client, &["/stop/queue"]).await.len(), 400, "every item exists once");
 }
 
@@ -214,10 +214,15 @@ async fn unknown_outcome_ends_bulk() {
     console.wait_for_failpoint().await;
     proxy.stall();
     console.disarm_failpoint();
-    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((ended.state, ended.done, ended.left), (BulkState::Broken, 50, 30), "{:?}", ended.because);
-    assert!(ended.because.unwrap().contains("is unknown"));
-    let unknown = ended.results.iter().filter(|result| result.outcome == BulkOutcome::Unknown).count();
+    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!(
+        (finished.state, finished.done, finished.left),
+        (BulkState::Broken, 50, 30),
+        "{:?}",
+        finished.because
+    );
+    assert!(finished.because.unwrap().contains("is unknown"));
+    let unknown = finished.results.iter().filter(|result| result.outcome == BulkOutcome::Unknown).count();
     assert_eq!(unknown, 50);
     proxy.heal();
     // The audit log learns the outcome later.
@@ -251,10 +256,10 @@ async fn three_failures_in_a_row_end_bulk() {
     let plan = console.plan_bulk(&request).await.unwrap();
     assert_eq!(plan.count, 10);
     console.start_bulk(&plan.digest, &confirmation("10", "broken")).await.unwrap();
-    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((ended.state, ended.done), (BulkState::Broken, 0), "{ended:?}");
-    assert_eq!((ended.failed, ended.left), (3, 7), "{ended:?}");
-    assert!(ended.results.iter().all(|result| result.code == Some(RefusalCode::NoAuth)), "{ended:?}");
+    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!((finished.state, finished.done), (BulkState::Broken, 0), "{finished:?}");
+    assert_eq!((finished.failed, finished.left), (3, 7), "{finished:?}");
+    assert!(finished.results.iter().all(|result| result.code == Some(RefusalCode::NoAuth)), "{finished:?}");
     assert_eq!(count_items(&client, &["/broken/queue"]).await.len(), 10, "every item still exists");
 }
 
@@ -273,8 +278,11 @@ async fn freeze_ends_running_bulk() {
     let frozen = console.post("/freeze", &json!({"on": true, "reason": "an incident"})).await;
     assert_eq!(frozen.status, 200, "{}", frozen.text);
     console.disarm_failpoint();
-    let ended = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((ended.state, ended.done, ended.failed, ended.left), (BulkState::Broken, 50, 50, 20));
-    assert!(ended.because.unwrap().contains("an incident"));
+    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    assert_eq!(
+        (finished.state, finished.done, finished.failed, finished.left),
+        (BulkState::Broken, 50, 50, 20)
+    );
+    assert!(finished.because.unwrap().contains("an incident"));
     assert_eq!(count_items(&client, &["/frozen/queue"]).await.len(), 70);
 }

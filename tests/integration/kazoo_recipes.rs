@@ -103,9 +103,9 @@ async fn semaphore_includes_its_inner_lock() {
     let lock = fixture.verified_lock(path).await;
     assert_eq!((lock.kind, lock.capacity, lock.held_by), (LockKind::Semaphore, Some(2), 1));
     peer.hold(&names[1]).await;
-    for (ahead, name) in names[2..].iter().enumerate() {
+    for (position, name) in names[2..].iter().enumerate() {
         peer.start_acquiring(name).await;
-        zookeeper::wait_for_children(&observer, "/kazoo/semaphore-__lock__", ahead + 1).await;
+        zookeeper::wait_for_children(&observer, "/kazoo/semaphore-__lock__", position + 1).await;
     }
     let lock = fixture.verified_lock(path).await;
     let reported = fixture.library_state(&names[0]).await;

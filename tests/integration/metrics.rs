@@ -154,8 +154,8 @@ async fn demo_deadlock_alerts_once_and_resolves() {
         let encoded = encode_query(&query.replace("$cluster", "test"));
         let url = format!("http://127.0.0.1:{port}/api/v1/query?query={encoded}");
         eventually(query, TIMEOUT, async || {
-            let answer: Value = HTTP.get(&url).send().await.unwrap().json().await.unwrap();
-            if answer["data"]["result"][0].is_object() { Ok(()) } else { Err(answer) }
+            let response: Value = HTTP.get(&url).send().await.unwrap().json().await.unwrap();
+            if response["data"]["result"][0].is_object() { Ok(()) } else { Err(response) }
         })
         .await;
     }

@@ -147,10 +147,10 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
             let events = page.events.iter().filter(|event| event.path.is_some());
             events.map(|event| event.kind).collect::<Vec<_>>()
         };
-        let reported = (kinds("/seen/n00").await, kinds("/seen/n01").await);
+        let actual = (kinds("/seen/n00").await, kinds("/seen/n01").await);
         let expected =
             (vec![EventKind::Created, EventKind::DataChanged], vec![EventKind::Created, EventKind::Deleted]);
-        if reported == expected { Ok(()) } else { Err(reported) }
+        if actual == expected { Ok(()) } else { Err(actual) }
     })
     .await;
 }

@@ -106,14 +106,14 @@ async fn policy_rules_restrict_actions_by_path() {
     ] {
         assert_eq!(entry[key], value, "{key}");
     }
-    let own: AuditPage = ann.get_json("/audit").await;
-    assert!(own.items.iter().all(|entry| entry.subject == "local:ann"), "{own:?}");
+    let own_log: AuditPage = ann.get_json("/audit").await;
+    assert!(own_log.items.iter().all(|entry| entry.subject == "local:ann"), "{own_log:?}");
     let entries: Vec<_> =
-        own.items.iter().map(|entry| (entry.kind.as_str(), entry.outcome.as_deref())).collect();
+        own_log.items.iter().map(|entry| (entry.kind.as_str(), entry.outcome.as_deref())).collect();
     let denied = ("release", Some("denied"));
     assert_eq!(entries, [denied, denied, ("login", Some("done"))], "denied actions and the sign-in");
-    assert_eq!(own.items[0].path, fixed.path().map(ToString::to_string));
-    assert!(!own.items[0].detail.as_ref().unwrap().is_empty());
+    assert_eq!(own_log.items[0].path, fixed.path().map(ToString::to_string));
+    assert!(!own_log.items[0].detail.as_ref().unwrap().is_empty());
     let wrong = json!({"user": "my-own-secret", "password": "my-other-secret"});
     assert_eq!(console.post("/login", &wrong).await.status, 401);
     let logins = bob.get_json::<Value>("/audit?kind=login&outcome=denied").await;

@@ -71,7 +71,7 @@ async fn secrets_never_leak_even_after_panic() {
     secrets.push(hex_sha256(token));
     let process = format!("/proc/{}", fixture.console.pid());
     let read = |path: String| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
-    let mut places = vec![
+    let mut outputs = vec![
         ("log".to_owned(), fixture.console.log()),
         ("environment".to_owned(), read(format!("{process}/environ"))),
         ("command line".to_owned(), read(format!("{process}/cmdline"))),
@@ -81,16 +81,16 @@ async fn secrets_never_leak_even_after_panic() {
         let name = entry.file_name().to_string_lossy().into_owned();
         let mode = entry.metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0, "only the owner can read {name}");
-        places.push((name, read(entry.path().display().to_string())));
+        outputs.push((name, read(entry.path().display().to_string())));
     }
     assert!(
-        places.iter().any(|(name, text)| name == "audit.db" && !text.is_empty()),
+        outputs.iter().any(|(name, text)| name == "audit.db" && !text.is_empty()),
         "the audit log was searched"
     );
-    places.extend(replies.into_iter().enumerate().map(|(number, text)| (format!("answer {number}"), text)));
-    for (place, text) in &places {
+    outputs.extend(replies.into_iter().enumerate().map(|(number, text)| (format!("answer {number}"), text)));
+    for (source, text) in &outputs {
         for secret in &secrets {
-            assert!(!text.contains(secret.as_str()), "{place} contains {secret}");
+            assert!(!text.contains(secret.as_str()), "{source} contains {secret}");
         }
     }
     // No core dumps.

@@ -60,12 +60,12 @@ async fn get_session(console: &Console, session: &str) -> Option<ClientSessionDe
 
 /// The client's address and the server's.
 async fn socket_addresses(peer: &Peer, client: &str) -> (String, String) {
-    let reported = peer.command(json!({"do": "socket", "client": client})).await;
+    let sockets = peer.command(json!({"do": "socket", "client": client})).await;
     let address = |end: &Value| {
         let (host, port) = (end[0].as_str().unwrap(), end[1].as_u64().unwrap());
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     };
-    (address(&reported["own"]), address(&reported["server"]))
+    (address(&sockets["own"]), address(&sockets["server"]))
 }
 
 async fn create_holder(peer: &Peer, client: &str, path: &str, timeout: Duration) -> String {
@@ -86,8 +86,8 @@ async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooK
         let detail = get_session(console, &id).await;
         let complete = |detail: &ClientSessionDetail| {
             let ClientSessionBody { client_info: client, expires_in_ms, ephemerals, .. } = &detail.session;
-            let answered = detail.sources.iter().all(|source| source.problem.is_none());
-            client.client.is_some() && expires_in_ms.is_some() && *ephemerals == 1 && answered
+            let all_replied = detail.sources.iter().all(|source| source.problem.is_none());
+            client.client.is_some() && expires_in_ms.is_some() && *ephemerals == 1 && all_replied
         };
         match detail {
             Some(detail) if complete(&detail) => Ok(detail),
@@ -161,9 +161,9 @@ async fn lost_client_expires_when_predicted() {
     let console = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     // The console has to measure the clock difference first.
     eventually("the AdminServer is used", TIMEOUT, async || {
-        let reported = get_sources(&console).await;
-        let all = reported.iter().all(|source| source.by == SourceKind::AdminServer);
-        if all { Ok(()) } else { Err(reported) }
+        let found = get_sources(&console).await;
+        let all = found.iter().all(|source| source.by == SourceKind::AdminServer);
+        if all { Ok(()) } else { Err(found) }
     })
     .await;
     let stopped = create_holder(&paused, "stopped", "/lost/stopped", SESSION_LIFETIME).await;
@@ -171,8 +171,8 @@ async fn lost_client_expires_when_predicted() {
     // The timeout is only known while the client is connected.
     for id in [&dead, &stopped] {
         eventually("the session timeout is known", TIMEOUT, async || {
-            let reported = get_session(&console, id).await.map(|reported| reported.session.client_info);
-            reported.as_ref().and_then(|peer| peer.timeout_ms).ok_or(reported)
+            let found = get_session(&console, id).await.map(|found| found.session.client_info);
+            found.as_ref().and_then(|peer| peer.timeout_ms).ok_or(found)
         })
         .await;
     }
@@ -184,14 +184,14 @@ async fn lost_client_expires_when_predicted() {
     let ended_at = loop {
         assert!(Instant::now() < limit, "the session did not end; last: {expires:?}");
         match get_session(&console, &dead).await {
-            Some(reported) if reported.session.ephemerals == 0 => break zooscope::clock::now(),
-            Some(reported) if reported.session.client_info.connected == Some(false) => {
-                assert_eq!(reported.session.client_info.client, None);
-                let now = reported.session.expires_in_ms.expect("the expiry is known");
+            Some(found) if found.session.ephemerals == 0 => break zooscope::clock::now(),
+            Some(found) if found.session.client_info.connected == Some(false) => {
+                assert_eq!(found.session.client_info.client, None);
+                let now = found.session.expires_in_ms.expect("the expiry is known");
                 // Each reply of the server corrects the prediction a little.
                 assert!(now <= remaining.saturating_add(2_000), "{remaining} ms, then {now} ms");
                 remaining = now;
-                expires = reported.session.client_info.expires;
+                expires = found.session.client_info.expires;
                 if let Some(stopped) = get_session(&console, &stopped).await {
                     let connected = stopped.session.client_info.connected;
                     assert_ne!(connected, Some(false), "its connection is open: {stopped:?}");
@@ -357,7 +357,7 @@ async fn assert_hanging_server_is_skipped(
 ) {
     let own = console.cluster_info().await.info.session.expect("a session").to_string();
     let console_server = eventually("the console's server is known", TIMEOUT, async || {
-        get_session(console, &own).await.and_then(|reported| reported.session.client_info.server).ok_or(())
+        get_session(console, &own).await.and_then(|found| found.session.client_info.server).ok_or(())
     })
     .await;
     let mut paused = None;
@@ -369,22 +369,23 @@ async fn assert_hanging_server_is_skipped(
     }
     let paused = paused.expect("one of two followers is not used by the console");
     paused.pause().unwrap();
-    let reported = eventually("only the suspended server is missing", TIMEOUT, async || {
+    let found = eventually("only the suspended server is missing", TIMEOUT, async || {
         let start = Instant::now();
-        let reported = get_sources(console).await;
+        let found = get_sources(console).await;
         assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
-        let silent = |source: &&SessionSource| source.by == SourceKind::Nothing;
-        let silent: Vec<_> = reported.iter().filter(silent).map(|source| source.server.clone()).collect();
-        if silent == [paused.connect()] { Ok(reported) } else { Err(reported) }
+        let unreachable = |source: &&SessionSource| source.by == SourceKind::Nothing;
+        let unreachable: Vec<_> =
+            found.iter().filter(unreachable).map(|source| source.server.clone()).collect();
+        if unreachable == [paused.connect()] { Ok(found) } else { Err(found) }
     })
     .await;
-    assert!(reported.iter().any(|source| source.problem.is_some()), "{reported:?}");
-    for reported in get_sessions(console).await {
-        let own = holders.iter().find(|(id, ..)| *id == reported.session.to_string());
+    assert!(found.iter().any(|source| source.problem.is_some()), "{found:?}");
+    for found in get_sessions(console).await {
+        let own = holders.iter().find(|(id, ..)| *id == found.session.to_string());
         let Some((_, client, server, _)) = own else { continue };
-        assert_ne!(reported.client_info.connected, Some(false), "its connection is unknown: {reported:?}");
+        assert_ne!(found.client_info.connected, Some(false), "its connection is unknown: {found:?}");
         if *server != paused.connect() {
-            assert_eq!(reported.client_info.client.as_ref(), Some(client));
+            assert_eq!(found.client_info.client.as_ref(), Some(client));
         }
     }
     paused.resume().unwrap();

@@ -102,8 +102,8 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     // The session is visible, but not its hidden znodes.
     let session = kazoo.report().await.get("canary-1").unwrap().session.clone();
     let url = format!("/clusters/test/sessions/at?session={session}");
-    let reported = vic.get(&url).await;
-    assert_eq!((reported.status, find_leak(&reported.text)), (200, None), "{}", reported.text);
+    let response = vic.get(&url).await;
+    assert_eq!((response.status, find_leak(&response.text)), (200, None), "{}", response.text);
     assert!(find_leak(&bob.get(&url).await.text).is_some());
     for url in [
         "/clusters/test/node?path=/hidden",
@@ -127,9 +127,9 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     let search = "/clusters/test/locks?q=canary";
     assert_eq!((count(&bob, search).await, count(&vic, search).await), (json!(2), json!(0)));
     let children = "/clusters/test/children?path=/";
-    let (all, seen) =
+    let (all, visible_count) =
         (count(&bob, children).await.as_u64().unwrap(), count(&vic, children).await.as_u64().unwrap());
-    assert_eq!(all, seen + 1);
+    assert_eq!(all, visible_count + 1);
     let masked: Value = vic.get_json("/clusters/test/node?path=/masked/data").await;
     assert_eq!(
         (&masked["readable"], &masked["data"]),

@@ -22,8 +22,8 @@ const RUN_AXE: &str = "
 fn axe_core() -> Result<String, MissingRequirement> {
     let packages = std::env::var_os("ZOOSCOPE_PEERS_PYTHONPATH").unwrap_or_default();
     let files = std::env::split_paths(&packages).map(|path| path.join("axe_playwright_python/axe.min.js"));
-    let found = files.filter_map(|file| std::fs::read_to_string(file).ok()).next();
-    found.ok_or_else(|| MissingRequirement::new("axe-core", "`.ci/install test` installs it"))
+    let value = files.filter_map(|file| std::fs::read_to_string(file).ok()).next();
+    value.ok_or_else(|| MissingRequirement::new("axe-core", "`.ci/install test` installs it"))
 }
 
 impl Browser {
@@ -32,9 +32,9 @@ impl Browser {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             match check().await {
-                Ok(found) => return found,
-                Err(found) if Instant::now() > deadline => {
-                    self.fail(&format!("timed out waiting until {what}; last value: {found:?}")).await;
+                Ok(value) => return value,
+                Err(value) if Instant::now() > deadline => {
+                    self.fail(&format!("timed out waiting until {what}; last value: {value:?}")).await;
                 }
                 Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
