@@ -406,9 +406,11 @@ fn find_causes(
     ended.iter().filter_map(|znode| Some((znode.row, cause(znode)?))).collect()
 }
 
-/// The note of an action says who did it and how it ended.
+/// The note of an action is `KIND by USER: OUTCOME; REASON`, and the reason can be any text.
 fn is_executed_action(event: &Event) -> bool {
-    event.kind == EventKind::Action && event.note.as_ref().is_some_and(|note| note.contains(": done; "))
+    let parts = event.note.as_ref().and_then(|note| note.split_once(": done; "));
+    event.kind == EventKind::Action
+        && parts.is_some_and(|(before, _)| !before.contains(": refused; ") && !before.contains(": unknown; "))
 }
 
 fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeChange {
@@ -449,5 +451,15 @@ mod tests {
             (6, ContenderEnd::ConsoleAction),
         ];
         assert_eq!(causes, expected, "4 and 5 were deleted one after the other");
+    }
+
+    #[test]
+    fn reason_cannot_mark_an_action_as_executed() {
+        for outcome in ["done", "refused", "unknown"] {
+            let note = Some(format!("release by ann: {outcome}; restart: done; still stuck"));
+            let (kind, at) = (EventKind::Action, Timestamp(0));
+            let event = Event { seq: 1, at, kind, path: None, zxid: None, previous_zxid: None, note };
+            assert_eq!(is_executed_action(&event), outcome == "done");
+        }
     }
 }
