@@ -48,7 +48,7 @@ pub struct Receiver {
     pub signing_secret: Option<Secret>,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Format {
     #[default]
@@ -197,7 +197,8 @@ impl Outbox {
     fn open(data_dir: &Path, receiver: &Receiver, incoming: mpsc::Receiver<String>) -> Self {
         // After a change of the configuration, saved alerts must not reach another receiver.
         let Receiver { url, format, codes, min_severity, path, role, .. } = receiver;
-        let identity = format!("{} {:?}", url.expose(), (format, codes, min_severity, path, role));
+        let path = path.as_ref().map(ToString::to_string);
+        let identity = serde_json::json!([url.expose(), format, codes, min_severity, path, role]).to_string();
         let file = data_dir.join(format!("alerts-{}.json", hex::encode(&sha256(identity.as_bytes())[..8])));
         let saved = std::fs::read(&file).ok().and_then(|json| serde_json::from_slice(&json).ok());
         Self { file, pending: saved.unwrap_or_default(), incoming }
