@@ -175,43 +175,29 @@ impl HolderRule {
     }
 
     fn contenders<'a>(&self, directory: &Directory<'a>) -> Option<Box<dyn Contenders + 'a>> {
-        let members_of = |kind| MemberDirectory::of(directory, kind);
-        let ordered = |kinds: &[MemberKind], max_holders, waits_for| {
-            let directories: Vec<_> = kinds.iter().filter_map(|kind| members_of(*kind)).collect();
-            let is_empty = directories.is_empty();
-            let ordered =
-                OrderedLock { directories, mode: None, max_holders, state: MemberState::Holding, waits_for };
-            (!is_empty).then_some(ordered)
-        };
+        let ordered = |kind, max_holders| OrderedLock::new(directory, &[kind], max_holders);
         Some(match *self {
             Self::First { members, mode } => {
-                Box::new(OrderedLock { mode: Some(mode), ..ordered(&[members], 1, WaitsFor::Predecessor)? })
+                Box::new(OrderedLock { mode: Some(mode), ..ordered(members, 1) })
             }
-            Self::FirstOfSeveral => {
-                let ordered = ordered(&mixed_kinds(directory), 1, WaitsFor::Predecessor)?;
-                Box::new(OrderedLock { mode: Some(LockMode::Exclusive), ..ordered })
-            }
+            Self::FirstOfSeveral => Box::new(OrderedLock::new(directory, &mixed_kinds(directory), 1)),
             Self::FirstFew { members, capacity } => {
-                let max_holders = usize::try_from(capacity).unwrap_or(usize::MAX);
                 // Any holder that leaves makes room.
-                Box::new(ordered(&[members], max_holders, WaitsFor::Znode(Some(directory.path.clone())))?)
+                let waits_for = WaitsFor::Znode(Some(directory.path.clone()));
+                Box::new(OrderedLock { waits_for, ..ordered(members, capacity as usize) })
             }
-            Self::All(members) => Box::new(ordered(&[members], usize::MAX, WaitsFor::Predecessor)?),
+            Self::All(members) => Box::new(ordered(members, usize::MAX)),
             Self::Group(members) => {
-                let ordered = ordered(&[members], usize::MAX, WaitsFor::Predecessor)?;
-                Box::new(OrderedLock { state: MemberState::Present, ..ordered })
+                Box::new(OrderedLock { state: MemberState::Present, ..ordered(members, usize::MAX) })
             }
             Self::Barrier(members) => {
                 let opener = members.companion_name()?;
                 let max_holders = if directory.znode.child(opener).is_some() { usize::MAX } else { 0 };
-                Box::new(ordered(
-                    &[members],
-                    max_holders,
-                    WaitsFor::Znode(directory.path.child(opener).ok()),
-                )?)
+                let waits_for = WaitsFor::Znode(directory.path.child(opener).ok());
+                Box::new(OrderedLock { waits_for, ..ordered(members, max_holders) })
             }
             Self::ReadWrite { members, readers } => {
-                Box::new(ReadWrite { directory: members_of(members)?, readers })
+                Box::new(ReadWrite { directory: MemberDirectory::of(directory, members)?, readers })
             }
             Self::KazooSemaphore => Box::new(Semaphore::kazoo(directory)),
             Self::CuratorSemaphore => Box::new(Semaphore::curator(directory)),

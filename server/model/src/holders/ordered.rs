@@ -3,7 +3,7 @@
 use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
 
 use super::{Contenders, LockCounts};
-use crate::members::{MemberDirectory, Position};
+use crate::members::{Directory, MemberDirectory, MemberKind, Position};
 use crate::saturating_u32;
 
 pub(super) struct OrderedLock<'a> {
@@ -11,8 +11,8 @@ pub(super) struct OrderedLock<'a> {
     pub(super) directories: Vec<MemberDirectory<'a>>,
     /// `None` if it depends on the name.
     pub(super) mode: Option<LockMode>,
-    /// How many of the first members hold.
     pub(super) max_holders: usize,
+    /// The state of the holders.
     pub(super) state: MemberState,
     pub(super) waits_for: WaitsFor,
 }
@@ -23,6 +23,12 @@ pub(super) enum WaitsFor {
 }
 
 impl<'a> OrderedLock<'a> {
+    pub(super) fn new(directory: &Directory<'a>, kinds: &[MemberKind], max_holders: usize) -> Self {
+        let directories = kinds.iter().filter_map(|kind| MemberDirectory::of(directory, *kind)).collect();
+        let (state, waits_for) = (MemberState::Holding, WaitsFor::Predecessor);
+        Self { directories, mode: None, max_holders, state, waits_for }
+    }
+
     fn len(&self) -> usize {
         self.directories.iter().map(|directory| directory.members.len()).sum()
     }
