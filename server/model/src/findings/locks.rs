@@ -90,8 +90,7 @@ pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>)
         }
         let severity = if lock.counts.blocked > 0 { Severity::Warn } else { Severity::Info };
         let is_old = |lease: &Member| {
-            let age = state.seconds_since(lease.created);
-            lease.session.is_none() && age >= state.thresholds.abandoned
+            lease.session.is_none() && state.seconds_since(lease.created) >= state.thresholds.abandoned
         };
         let old = lock.rule.holders(&directory, MAX_SCANNED).into_iter().filter(is_old);
         found.extend(old.take(MAX_REPORTED).map(|lease| {

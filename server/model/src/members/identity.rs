@@ -190,14 +190,10 @@ mod tests {
     #[test]
     fn identity_of_each_system_is_decoded() {
         let solr = "72057634818818361-10.0.0.1:8983_solr-core_node2-n_0000000003";
-        assert_eq!(
-            decode_identity(MemberKind::SolrCandidate, solr, b"").unwrap(),
-            "10.0.0.1:8983_solr-core_node2"
-        );
-        assert_eq!(
-            decode_identity(MemberKind::SolrCandidate, &format!("-{solr}"), b"").unwrap(),
-            "10.0.0.1:8983_solr-core_node2"
-        );
+        for name in [solr, &format!("-{solr}")] {
+            let node = decode_identity(MemberKind::SolrCandidate, name, b"");
+            assert_eq!(node.unwrap(), "10.0.0.1:8983_solr-core_node2");
+        }
         let hive = b"hive_2026_1:1795473142000:EXPLICIT:lock table t: shared:10.0.0.5";
         assert_eq!(
             decode_identity(MemberKind::HiveLock, "", hive).unwrap(),

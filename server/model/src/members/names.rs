@@ -89,18 +89,16 @@ impl NamedZnode<'_> {
     fn protected(&self) -> Option<ClassifiedChild> {
         let rest = self.name.strip_prefix("_c_").filter(|_| self.session.is_some())?;
         if let Some((_, rest)) = rest.split_at_checked(36).filter(|(guid, _)| is_uuid(guid)) {
-            let (kind, mode, number) = [
+            let infixes = [
                 ("-lock-", MemberKind::CuratorLock, LockMode::Exclusive),
                 ("-__WRIT__", MemberKind::CuratorReadWrite, LockMode::Write),
                 ("-__READ__", MemberKind::CuratorReadWrite, LockMode::Read),
                 ("-latch-", MemberKind::CuratorLatch, LockMode::Candidate),
                 ("-lease-", MemberKind::CuratorLease, LockMode::Lease),
-            ]
-            .into_iter()
-            .find_map(|(infix, kind, mode)| {
-                Some((kind, mode, sequence::parse(rest.strip_prefix(infix)?)?))
-            })?;
-            return Some(self.member(kind, mode, 0, number));
+            ];
+            return infixes.into_iter().find_map(|(infix, kind, mode)| {
+                Some(self.member(kind, mode, 0, sequence::parse(rest.strip_prefix(infix)?)?))
+            });
         }
         let (_, rest) = rest.split_at_checked(32).filter(|(guid, _)| is_hex(guid))?;
         let number = sequence::parse(rest.strip_prefix("-lock-")?)?;
@@ -198,19 +196,15 @@ impl NamedZnode<'_> {
     }
 
     fn unnumbered(&self) -> Option<ClassifiedChild> {
+        self.session?;
         let job = self.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX).and_then(sequence::split);
         if let Some(("job", number)) = job {
-            return self
-                .session
-                .map(|_| self.member(MemberKind::TaskflowClaim, LockMode::Exclusive, 0, number));
+            return Some(self.member(MemberKind::TaskflowClaim, LockMode::Exclusive, 0, number));
         }
         // In a Curator double barrier, each participant stores its address. A uuid with JSON is a service.
         let is_participant = is_uuid(self.name) && !self.znode.data().starts_with(b"{");
-        self.unnumbered_member(if is_participant {
-            MemberKind::CuratorParticipant
-        } else {
-            MemberKind::Ephemeral
-        })
+        let kind = if is_participant { MemberKind::CuratorParticipant } else { MemberKind::Ephemeral };
+        self.unnumbered_member(kind)
     }
 }
 

@@ -112,8 +112,8 @@ fn next_holders(lock: &DetectedLock, waiters: &[Member], released: usize, others
         still_waiting = still_waiting.saturating_sub(1);
     }
     for next in waiters.iter().take(next_count.min(MAX_NAMED)) {
-        effects
-            .push(PlanMessage::new("next_holder", format!("{} gets the lock next.", describe_member(next))));
+        let sentence = format!("{} gets the lock next.", describe_member(next));
+        effects.push(PlanMessage::new("next_holder", sentence));
     }
     if next_count > MAX_NAMED {
         let sentence = format!("{} more clients get the lock with them.", next_count - MAX_NAMED);

@@ -124,9 +124,9 @@ pub fn deletable_tree<'a>(
     warnings.extend(check_unused(state, &znodes)?);
     warnings.extend(recipe_warnings(state, &znodes, "Their clients may fail without them."));
     let mut owners = BTreeMap::<SessionId, usize>::new();
-    znodes.iter().filter_map(|(_, znode)| znode.stat().owner()).for_each(|owner| {
+    for owner in znodes.iter().filter_map(|(_, znode)| znode.stat().owner()) {
         *owners.entry(owner).or_default() += 1;
-    });
+    }
     warnings.extend(ephemerals_warning(&owners));
     let subject = match znodes.len() {
         1 => "The znode is".to_owned(),

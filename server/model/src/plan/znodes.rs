@@ -6,7 +6,9 @@ use zooscope_protocol::action::{Create, CreateMode, SetData};
 use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step};
 
 use super::protection::{check_change, check_new_child, check_reserved};
-use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect};
+use super::{
+    Draft, bad_request, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect,
+};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Tree;
@@ -110,8 +112,7 @@ fn lifetime(mode: CreateMode) -> Result<Option<String>, Refusal> {
             "ZooKeeper deletes it if it has no children and its data has not changed for {millis} ms."
         )),
         CreateMode::Ttl(_) => {
-            let detail = format!("`ttl` must be 1 to {} milliseconds", CreateMode::MAX_TTL_MS);
-            return Err(Refusal::new(RefusalCode::BadRequest, detail));
+            return Err(bad_request(format!("`ttl` must be 1 to {} milliseconds", CreateMode::MAX_TTL_MS)));
         }
     })
 }
