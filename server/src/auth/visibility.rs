@@ -269,7 +269,7 @@ impl VisibleRevision {
     }
 
     pub fn deadlocks(&self) -> Vec<Deadlock> {
-        let mut deadlocks = zooscope_model::deadlocks(&self.revision);
+        let mut deadlocks = views::deadlocks(&self.revision);
         self.redact_deadlocks(&mut deadlocks);
         deadlocks
     }

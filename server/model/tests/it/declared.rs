@@ -410,6 +410,6 @@ proptest! {
             let trial = views::trial(&revision, DeclaredRecipe::new(declaration.clone()).unwrap(), String::new()).unwrap();
             prop_assert!(trial.recognised <= trial.paths);
         }
-        zooscope_model::deadlocks(&revision);
+        views::deadlocks(&revision);
     }
 }

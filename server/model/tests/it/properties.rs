@@ -294,7 +294,7 @@ proptest! {
             zk.kazoo(&format!("/l/{lock}"), &sessions);
         }
         let revision = zk.revision();
-        prop_assert_eq!(!zooscope_model::deadlocks(&revision).is_empty(), has_deadlock(&revision));
+        prop_assert_eq!(!views::deadlocks(&revision).is_empty(), has_deadlock(&revision));
     }
 
     #[test]
@@ -384,7 +384,7 @@ proptest! {
             prop_assert_eq!(view_content(&again, &view), view_content(&revision, &view), "the same tree has the same views");
         }
         let later = revision.tick(Timestamp(2_000));
-        for deadlock in later.iter().flat_map(zooscope_model::deadlocks) {
+        for deadlock in later.iter().flat_map(views::deadlocks) {
             prop_assert!(deadlock.confirmed, "nothing changed for a second");
             let chain = &deadlock.members;
             prop_assert!(chain.len() > 1);

@@ -102,19 +102,19 @@ fn kazoo_self_wait_is_reported_but_no_deadlock() {
     let recorded = check_lock("kazoo-2.11-lock-self-deadlock", LockKind::Mutex, "kazoo.Lock");
     let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.findings[0].code, "self_wait");
-    assert_eq!(zooscope_model::deadlocks(&recorded.revision), []);
+    assert_eq!(views::deadlocks(&recorded.revision), []);
 }
 
 #[test]
 fn curator_contenders_of_one_session_are_not_a_deadlock() {
     let recorded = check_lock("curator-5.7-mutex-same-session", LockKind::Mutex, "curator.InterProcessMutex");
-    assert_eq!(zooscope_model::deadlocks(&recorded.revision), []);
+    assert_eq!(views::deadlocks(&recorded.revision), []);
 }
 
 #[test]
 fn curator_deadlock_of_two_sessions_is_found() {
     let recorded = check_lock("curator-5.7-mutex-deadlock", LockKind::Mutex, "curator.InterProcessMutex");
-    let [deadlock] = zooscope_model::deadlocks(&recorded.revision).try_into().unwrap();
+    let [deadlock] = views::deadlocks(&recorded.revision).try_into().unwrap();
     let [first, second] = deadlock.members.try_into().unwrap();
     assert_ne!(first.session, second.session);
     assert_eq!((&first.holds, &first.waits_for), (&second.waits_for, &second.holds));

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use zooscope_model::{Revision, deadlocks, views};
+use zooscope_model::views::deadlocks;
+use zooscope_model::{Revision, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::{Deadlock, WaitGraph};
 use zooscope_protocol::{FindingSubject, LockKind, MemberState, SessionId, Severity, ZnodePath};
