@@ -83,7 +83,7 @@ fn long_held_lock_is_reported_by_thresholds() {
 }
 
 #[test]
-fn long_waiter_is_reported_but_no_candidate() {
+fn long_wait_is_reported_except_in_elections() {
     let mut zk = TestTree::default();
     add_past_contenders(&mut zk, "/l", 10);
     zk.kazoo("/l", &[1, 2]);

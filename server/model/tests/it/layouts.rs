@@ -120,7 +120,7 @@ fn zookeeper_async_lock_is_found_at_any_path() {
 }
 
 #[test]
-fn persistent_directories_named_by_hashes_are_not_a_barrier() {
+fn persistent_hash_names_are_not_a_barrier() {
     assert_nothing_found(&LayoutTree::parse("/images/{A}\n/images/{B}").0);
 }
 

@@ -98,7 +98,7 @@ fn kazoo_lock_without_session_is_reported() {
 }
 
 #[test]
-fn kazoo_self_wait_is_reported_but_no_deadlock() {
+fn kazoo_self_wait_is_not_a_deadlock() {
     let recorded = check_lock("kazoo-2.11-lock-self-deadlock", LockKind::Mutex, "kazoo.Lock");
     let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.findings[0].code, "self_wait");
@@ -331,7 +331,7 @@ fn kazoo_lease_shows_holder_and_end() {
 }
 
 #[test]
-fn kazoo_multi_lease_has_one_lock_per_place() {
+fn kazoo_multi_lease_has_one_lock_per_lease() {
     let recorded = Fixture::load("kazoo-2.11-multi-nonblocking-lease");
     let locks = all_locks(&recorded.revision);
     let obtained = recorded.expected["obtained"].as_array().unwrap();

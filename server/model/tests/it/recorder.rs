@@ -228,7 +228,7 @@ fn lock_recognised_by_watches_is_recorded() {
 }
 
 #[test]
-fn queue_sample_hides_what_a_rule_may_hide() {
+fn queue_sample_is_hidden_if_its_items_may_be() {
     let finding = |queue: &str| {
         let subject = FindingSubject::Queue(at(queue));
         Finding::new("no_consumer", Severity::Warn, subject, "Nobody takes it.".to_owned(), Vec::new())

@@ -93,7 +93,7 @@ fn equal_items_at_the_same_time_do_not_return() {
 }
 
 #[test]
-fn slowly_returning_data_may_be_produced() {
+fn slowly_returning_data_is_only_info() {
     let mut queue = FailingQueue::new(b"refresh");
     for _ in 0..6 {
         queue.zk.delete(&queue.path());

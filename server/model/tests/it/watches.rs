@@ -167,7 +167,7 @@ fn waiters_with_child_watches_are_not_a_problem() {
 }
 
 #[test]
-fn observers_of_elections_are_not_a_phantoms() {
+fn observers_of_elections_are_not_phantoms() {
     let mut zk = TestTree::default();
     zk.create("/controller", 1, br#"{"version":1,"brokerid":1}"#);
     zk.dir("/controller_epoch");

@@ -51,7 +51,7 @@ fn set_data_checks_version_and_content() {
     assert_eq!(path, &at("/app/config"));
     assert!(plan.warnings.is_empty() && !plan.always_needs_confirmation());
     assert!(has(&set_data(&revision, "/app/config", b"{\"size\": ").unwrap().warnings, "invalid_json"));
-    assert!(set_data(&revision, "/app/config/db", b"other").unwrap().warnings.is_empty(), "it was no JSON");
+    assert!(set_data(&revision, "/app/config/db", b"other").unwrap().warnings.is_empty(), "it was not JSON");
     let nested = "[".repeat(1_000_000);
     assert!(has(&set_data(&revision, "/app/config", nested.as_bytes()).unwrap().warnings, "invalid_json"));
     assert_eq!(set_data(&revision, "/app/config", br#"{"size": 1}"#), Err(RefusalCode::SameData));
