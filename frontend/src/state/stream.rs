@@ -272,7 +272,10 @@ impl Stream {
                 }
             }
             // After `Bye` the server closes the socket, which starts a reconnect.
-            Received::Other(_) | Received::Ignored => {}
+            Received::Other(ServerFrame::Bye { .. } | ServerFrame::Refused { id: None, .. }) => {}
+            // The replica handles frames with content.
+            Received::Other(ServerFrame::Snapshot { .. } | ServerFrame::Delta { .. }) => {}
+            Received::Ignored => {}
         }
     }
 
