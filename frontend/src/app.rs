@@ -16,6 +16,7 @@ use crate::app::freeze::{FreezeBanner, freeze_dialog};
 use crate::app::navigation::Sidebar;
 use crate::app::time_bar::TimeBar;
 use crate::app::top_bar::TopBar;
+use crate::browser::find_element;
 use crate::components::{
     Icon, ToastList, bulk_dialog, dynamic, empty_state, error_state, frame_class, hatch_pattern, icon,
     review_dialog, skeleton,
@@ -53,7 +54,7 @@ fn is_at(path: &str) -> bool {
 /// After a panic nothing is updated any more. Tell the user, because the page still looks alive.
 fn show_fatal_error(error: &str) {
     web_sys::console::error_1(&error.into());
-    if document().query_selector(".page-failed").is_ok_and(|banner| banner.is_some()) {
+    if find_element(".page-failed").is_some() {
         return;
     }
     let (Ok(banner), Some(body)) = (document().create_element("p"), document().body()) else { return };

@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 
+use crate::browser::{find_element, has_modifier, open_dialog};
 use crate::components::{dialog_head, focus_next_row, focused_row, modal};
 use crate::router::{PAGES, Router};
 use crate::state::{History, Theme};
@@ -10,46 +11,29 @@ use crate::state::{History, Theme};
 pub(crate) fn listen(router: Router, history: History, help: RwSignal<bool>, theme: RwSignal<Theme>) {
     let g_pressed = StoredValue::new(false);
     let _ = window_event_listener(leptos::ev::keydown, move |event| {
+        let after_g = g_pressed.get_value();
+        g_pressed.set_value(false);
         // Many keyboards need AltGr for brackets.
-        let with_modifier = (event.ctrl_key() || event.meta_key() || event.alt_key())
-            && !event.get_modifier_state("AltGraph");
+        let with_modifier = has_modifier(&event) && !event.get_modifier_state("AltGraph");
         let is_typing = is_on(&event, "input:not([type=range]), textarea, select, [contenteditable]");
-        if event.default_prevented() || with_modifier || is_typing || is_dialog_open() {
-            g_pressed.set_value(false);
+        if event.default_prevented() || with_modifier || is_typing || open_dialog().is_some() {
             return;
         }
-        let after_g =
-            g_pressed.try_update_value(|g_pressed| std::mem::replace(g_pressed, false)).unwrap_or(false);
-        let key = event.key();
-        let handled = match (after_g, key.as_str()) {
-            (true, key) => open_page_for(router, key),
-            (false, "g") => {
-                g_pressed.set_value(true);
-                true
-            }
-            (false, "[" | "]") => {
-                history.step(key == "]");
-                true
-            }
-            (false, "l" | "L") => history.leave(),
-            (false, "j") => focus_next_row(true),
-            (false, "k") => focus_next_row(false),
-            (false, "?") => {
-                help.set(true);
-                true
-            }
-            (false, "t") => {
-                theme.update(|theme| *theme = theme.next());
-                true
-            }
-            (false, ".") => click_row_action(),
-            (false, "e") => click_shortcut_target("e"),
-            (false, "/") => click_shortcut_target("/"),
-            (false, "n") => click_shortcut_target("n"),
-            (false, "Escape") => click_shortcut_target("Escape"),
-            (false, " ") => !is_on(&event, "button, a, [role=treeitem]") && click_shortcut_target("Space"),
-            _ => false,
-        };
+        let mut handled = true;
+        match event.key().as_str() {
+            key if after_g => handled = open_page_for(router, key),
+            "g" => g_pressed.set_value(true),
+            "[" => history.step(false),
+            "]" => history.step(true),
+            "?" => help.set(true),
+            "t" => theme.update(|theme| *theme = theme.next()),
+            "l" | "L" => handled = history.leave(),
+            "j" => handled = focus_next_row(true),
+            "k" => handled = focus_next_row(false),
+            " " if !is_on(&event, "button, a, [role=treeitem]") => handled = click_shortcut_target("Space"),
+            key @ ("." | "e" | "/" | "n" | "Escape") => handled = click_shortcut_target(key),
+            _ => handled = false,
+        }
         if handled {
             event.prevent_default();
         }
@@ -66,34 +50,16 @@ fn is_on(event: &web_sys::KeyboardEvent, selector: &str) -> bool {
     element.is_some_and(|element| element.matches(selector).unwrap_or(false))
 }
 
-fn is_dialog_open() -> bool {
-    find("dialog[open]").is_some()
-}
-
-fn find(selector: &str) -> Option<web_sys::HtmlElement> {
-    document().query_selector(selector).ok().flatten()?.dyn_into().ok()
-}
-
-/// Clicks the main action of the focused row, or of the page.
-fn click_row_action() -> bool {
-    let button = focused_row().and_then(|row| row.query_selector("[data-key='.']").ok().flatten());
-    match button.and_then(|button| button.dyn_into::<web_sys::HtmlElement>().ok()) {
-        Some(button) => {
-            button.click();
-            true
-        }
-        None => click_shortcut_target("."),
-    }
-}
-
-/// Focuses the field or clicks the button with this `data-key`.
+/// Focuses the field or clicks the button with this `data-key`. The main action of the focused row comes first.
 fn click_shortcut_target(key: &str) -> bool {
-    let Some(element) = find(&format!("[data-key='{key}']")) else { return false };
+    let selector = format!("[data-key='{key}']");
+    let in_row = focused_row().filter(|_| key == ".").and_then(|row| row.query_selector(&selector).ok()?);
+    let Some(element) = in_row.or_else(|| find_element(&selector)) else { return false };
     if let Some(input) = element.dyn_ref::<web_sys::HtmlInputElement>() {
         let _ = input.focus();
         input.select();
     } else {
-        element.click();
+        element.unchecked_ref::<web_sys::HtmlElement>().click();
     }
     true
 }

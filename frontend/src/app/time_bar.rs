@@ -6,6 +6,7 @@ use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::Incident;
 
+use crate::browser::scoped_timeout;
 use crate::components::{
     Icon, dynamic, icon, latest, level_mark, level_of, local_and_utc, option_control, short_time, time_axis,
     time_chart,
@@ -69,9 +70,7 @@ fn time_bar() -> AnyView {
             history.open(at);
             let _ = dragged.try_set(None);
         };
-        if let Ok(timer) = set_timeout_with_handle(open, DRAG_PAUSE) {
-            on_cleanup(move || timer.clear());
-        }
+        scoped_timeout(open, DRAG_PAUSE);
     });
     let shown = latest(move || dragged.get().or_else(|| clock.moment.get()));
     let at = move || shown.get().unwrap_or_default();

@@ -1,7 +1,6 @@
 //! The top bar: cluster, connection state, search and user menu.
 
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
 use zooscope_protocol::search::SearchMatch;
 use zooscope_protocol::view::{LockList, QueueList, SessionList};
 use zooscope_protocol::{Lock, Queue, View};
@@ -9,6 +8,7 @@ use zooscope_protocol::{Lock, Queue, View};
 use crate::app::ThemeButton;
 use crate::app::freeze::FreezeDialogState;
 use crate::app::user_menu::UserMenu;
+use crate::browser::set_focus;
 use crate::components::{CopyButton, EnvironmentLabel, Icon, dynamic, icon, path_text};
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Route, Router};
@@ -309,9 +309,7 @@ fn focus_on_ctrl_k(input: NodeRef<leptos::html::Input>) {
     let _ = window_event_listener(leptos::ev::keydown, move |event| {
         if event.key() == "k" && (event.ctrl_key() || event.meta_key()) && !event.alt_key() {
             event.prevent_default();
-            if let Some(input) = input.get_untracked() {
-                let _ = input.unchecked_ref::<web_sys::HtmlElement>().focus();
-            }
+            set_focus(input.get_untracked());
         }
     });
 }

@@ -1,13 +1,13 @@
 //! The user menu.
 
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{SignInSession, UserBody};
 
 use crate::api::ApiError;
 use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
+use crate::browser::{is_inside, set_focus};
 use crate::components::{Icon, dialog_head, dynamic, error_message, icon, modal, skeleton, step_up_form};
 use crate::format::{Level, browser_name, format_duration};
 use crate::router::{Page, Router};
@@ -24,9 +24,7 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     let container = NodeRef::<leptos::html::Div>::new();
     let close = move || {
         open.set(false);
-        if let Some(button) = button.get_untracked() {
-            let _ = button.focus();
-        }
+        set_focus(button.get_untracked());
     };
     let handle_key = move |event: web_sys::KeyboardEvent| {
         if event.key() == "Escape" && open.get_untracked() {
@@ -37,16 +35,12 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     };
     // Close when the focus moves elsewhere, but not when a click focuses nothing.
     let handle_focus_change = move |event: web_sys::FocusEvent| {
-        let focused = event.related_target().and_then(|target| target.dyn_into::<web_sys::Node>().ok());
-        let inside = container.get_untracked().is_some_and(|container| container.contains(focused.as_ref()));
-        if focused.is_some() && !inside {
+        if event.related_target().is_some() && !is_inside(container, event.related_target()) {
             open.set(false);
         }
     };
     let outside_clicks = window_event_listener(leptos::ev::pointerdown, move |event| {
-        let target = event.target().and_then(|target| target.dyn_into::<web_sys::Node>().ok());
-        let inside = container.get_untracked().is_some_and(|container| container.contains(target.as_ref()));
-        if open.get_untracked() && !inside {
+        if open.get_untracked() && !is_inside(container, event.target()) {
             open.set(false);
         }
     });

@@ -10,10 +10,10 @@ use zooscope_protocol::bulk::{
 };
 
 use crate::api::ApiError;
+use crate::browser::after_dialog_closes;
 use crate::components::{
-    ConfirmFields, ConfirmForm, after_dialog_closes, button, confirm_form, dialog_head, dynamic, level_mark,
-    modal, path_text, problem_banner, prose, sentences, sheet_head, sheet_part, skeleton, step_up_banner,
-    warning_list,
+    ConfirmFields, ConfirmForm, button, confirm_form, dialog_head, dynamic, level_mark, modal, path_text,
+    problem_banner, prose, sentences, sheet_head, sheet_part, skeleton, step_up_banner, warning_list,
 };
 use crate::format::{Level, escape_invisible, format_number, json_name};
 use crate::router::{Page, Router};

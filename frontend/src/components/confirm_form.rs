@@ -8,6 +8,7 @@ use zooscope_protocol::AuthMode;
 use zooscope_protocol::action::Confirmation;
 use zooscope_protocol::api::{ExecuteRequest, Requirements, StepUpRequest};
 
+use crate::browser::set_focus;
 use crate::components::{
     button, dynamic, error_message, focus_field_on_mount, level_class, level_mark, prose,
 };
@@ -251,11 +252,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
             }
         });
     };
-    Effect::new(move || {
-        if let Some(field) = field.get() {
-            let _ = field.focus();
-        }
-    });
+    Effect::new(move || set_focus(field.get()));
     let problem = move || message.get().map(|message| error_message(&message));
     view! {
         <form class="step-up" on:submit=submit data-testid="prove">

@@ -6,6 +6,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 
+use crate::browser::{open_dialog, set_focus};
 use crate::components::{Icon, dynamic, icon};
 use crate::router::{Router, UrlOption, encode, site_url};
 use crate::text;
@@ -26,11 +27,7 @@ pub(crate) fn FilterField(
 ) -> impl IntoView {
     let router = expect_context::<Router>();
     let input = NodeRef::<leptos::html::Input>::new();
-    Effect::new(move || {
-        if let Some(input) = input.get().filter(|_| focused) {
-            let _ = input.focus();
-        }
-    });
+    Effect::new(move || set_focus(input.get().filter(|_| focused)));
     let value = Memo::new(move |_| router.query(key));
     let clear_on_escape = move |event: web_sys::KeyboardEvent| {
         if event.key() == "Escape" {
@@ -262,8 +259,7 @@ pub(crate) async fn write_clipboard(value: &str) -> bool {
     field.set_value(value);
     field.set_class_name("hidden-label");
     // Elements outside of an open dialog cannot be focused.
-    let parent = document().query_selector("dialog[open]").ok().flatten();
-    let Some(parent) = parent.or_else(|| document().body().map(Into::into)) else { return false };
+    let Some(parent) = open_dialog().or_else(|| document().body().map(Into::into)) else { return false };
     if parent.append_child(&field).is_err() {
         return false;
     }
@@ -275,8 +271,6 @@ pub(crate) async fn write_clipboard(value: &str) -> bool {
         .and_then(|command| command.call1(&document(), &"copy".into()).ok())
         .is_some_and(|copied| copied.is_truthy());
     field.remove();
-    if let Some(element) = focused.and_then(|element| element.dyn_into::<web_sys::HtmlElement>().ok()) {
-        let _ = element.focus();
-    }
+    set_focus(focused);
     copied
 }

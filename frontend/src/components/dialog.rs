@@ -1,16 +1,11 @@
 //! Modal dialogs and toasts.
 
-use leptos::html::{Button, Dialog as DialogElement, Input};
+use leptos::html::{Dialog as DialogElement, Input};
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
 
+use crate::browser::{find_element, focus_without_scrolling, open_dialog, set_focus};
 use crate::components::{EnvironmentLabel, Icon, icon, keyed_rows, level_class, level_mark, path_text};
 use crate::state::Toasts;
-
-/// Waits until a closing dialog has restored the focus, so that the next one can restore it too.
-pub(crate) fn after_dialog_closes(then: impl FnOnce() + 'static) {
-    request_animation_frame(move || request_animation_frame(then));
-}
 
 pub(crate) fn modal(
     class: &'static str,
@@ -103,39 +98,16 @@ fn drawn_head(title: AnyView, close: Box<dyn Fn()>) -> AnyView {
 /// Not on touch screens, where the keyboard would cover the text.
 pub(crate) fn focus_field_on_mount(field: NodeRef<Input>) {
     let touch = window().match_media("(pointer: coarse)").ok().flatten().is_some_and(|query| query.matches());
-    Effect::new(move || {
-        if let Some(field) = field.get().filter(|_| !touch) {
-            focus_without_scrolling(field.unchecked_into());
-        }
-    });
-}
-
-pub(crate) fn focus_button_on_mount(button: NodeRef<Button>) {
-    Effect::new(move || {
-        if let Some(button) = button.get() {
-            focus_without_scrolling(button.unchecked_into());
-        }
-    });
-}
-
-fn focus_without_scrolling(element: web_sys::HtmlElement) {
-    request_animation_frame(move || {
-        let options = web_sys::FocusOptions::new();
-        options.set_prevent_scroll(true);
-        let _ = element.focus_with_options(&options);
-    });
+    if !touch {
+        focus_without_scrolling(field);
+    }
 }
 
 /// Falls back to the page if the element was removed.
 fn restore_focus(before: Option<web_sys::Element>) {
-    let remains =
-        before.filter(|element| element.is_connected()).or_else(|| document().get_element_by_id("main"));
-    // Another dialog has opened in the meantime.
-    let taken = document().query_selector("dialog[open]").is_ok_and(|dialog| dialog.is_some());
-    if let Some(element) =
-        remains.filter(|_| !taken).and_then(|element| element.dyn_into::<web_sys::HtmlElement>().ok())
-    {
-        let _ = element.focus();
+    // Another dialog may have opened in the meantime.
+    if open_dialog().is_none() {
+        set_focus(before.filter(|element| element.is_connected()).or_else(|| find_element("#main")));
     }
 }
 

@@ -11,12 +11,13 @@ use zooscope_protocol::api::ApprovalState;
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedTree, Selection};
 use zooscope_protocol::{Action, Outcome, RefusalCode};
 
+use crate::browser::{after_dialog_closes, focus_without_scrolling};
 use crate::components::review::approval::{approval_status, matching_approval};
 use crate::components::review::plan_view::{details, holds_now, summary};
 use crate::components::review::stage::{Stage, execute, replan_on_change, request_plan, successor};
 use crate::components::{
-    ConfirmFields, ConfirmForm, after_dialog_closes, button, confirm_form, dynamic, focus_button_on_mount,
-    modal, problem_banner, result_panel, sheet_head, skeleton, step_up_banner,
+    ConfirmFields, ConfirmForm, button, confirm_form, dynamic, modal, problem_banner, result_panel,
+    sheet_head, skeleton, step_up_banner,
 };
 use crate::format::Level;
 use crate::state::{BulkJobs, BulkReview, ClusterState, CurrentUser, Review, Reviews, Toasts};
@@ -187,7 +188,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         })
     };
     let close_button = NodeRef::new();
-    focus_button_on_mount(close_button);
+    focus_without_scrolling(close_button);
     let result = move || {
         let stage = stage.read();
         let Stage::Finished(result) = &*stage else { return None };

@@ -9,6 +9,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 
+use crate::browser::{find_element, is_inside, scoped_timeout, set_focus, sibling};
 use crate::components::keyed_rows;
 use crate::lists::{OrderInput, StableOrder, scroll_to, visible};
 use crate::state::browser_time_ms;
@@ -66,12 +67,7 @@ impl ListHandle {
                         on_cleanup(move || frame.cancel());
                     }
                 }
-                Some(wait) => {
-                    let wait = Duration::from_millis(wait.unsigned_abs());
-                    if let Ok(timer) = set_timeout_with_handle(tick, wait) {
-                        on_cleanup(move || timer.clear());
-                    }
-                }
+                Some(wait) => scoped_timeout(tick, Duration::from_millis(wait.unsigned_abs())),
                 None => {}
             }
         });
@@ -130,17 +126,14 @@ where
         let index = Signal::derive(move || range.read().start + index.get());
         render(key, index)
     };
-    // The list may lose the focus after it was removed.
-    let container = move || handle.container.try_get_untracked().flatten();
     let scrolled = move |_| {
-        if let Some(element) = container() {
+        if let Some(element) = handle.container.try_get_untracked().flatten() {
             top.set(f64::from(element.scroll_top()));
         }
     };
     let focus_left = move |event: web_sys::FocusEvent| {
-        let next = event.related_target().and_then(|target| target.dyn_into::<web_sys::Node>().ok());
-        let inside = container().is_some_and(|list| list.contains(next.as_ref()));
-        if !inside {
+        // The list may lose the focus after it was removed.
+        if !is_inside(handle.container, event.related_target()) {
             let _ = paused.try_set(false);
         }
     };
@@ -213,15 +206,10 @@ pub(crate) fn focused_row() -> Option<web_sys::Element> {
 /// Starts with the first row if none has the focus.
 pub(crate) fn focus_next_row(forward: bool) -> bool {
     let current = focused_row();
-    let next = match &current {
-        Some(row) if forward => row.next_element_sibling(),
-        Some(row) => row.previous_element_sibling(),
-        None => document().query_selector("[data-row]").ok().flatten(),
-    };
-    match next.and_then(|row| row.dyn_into::<web_sys::HtmlElement>().ok()) {
-        Some(row) => row.focus().is_ok(),
-        None => current.is_some(),
-    }
+    let next = current.as_ref().map_or_else(|| find_element("[data-row]"), |row| sibling(row, forward));
+    let has_rows = current.is_some() || next.is_some();
+    set_focus(next);
+    has_rows
 }
 
 pub(crate) fn slice_rows<K: Clone>(keys: &[K], range: Range<usize>) -> Vec<K> {

@@ -1,13 +1,12 @@
 //! Requests for the approval of a second person.
 
-use std::time::Duration;
-
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::api::{ApprovalBody, ApprovalDecision, ApprovalState};
 use zooscope_protocol::{Action, Node, View};
 
+use crate::browser::throttled;
 use crate::components::{
     Dynamic, Icon, change_count, countdown, dynamic, elapsed, empty_state, error_message, error_state,
     identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc, path_text,
@@ -94,8 +93,6 @@ pub(crate) fn Approvals() -> impl IntoView {
     }
 }
 
-/// Combine changes that follow each other quickly.
-const REFRESH_DELAY: Duration = Duration::from_millis(250);
 const MAX_ZNODES: usize = 8;
 
 /// Empty if the request has expired.
@@ -184,21 +181,7 @@ fn decision_text(request: &ApprovalBody) -> Option<impl IntoView + use<>> {
 /// Compares each znode with its state at the time of the request.
 fn current_state(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> impl IntoView + use<> {
     let user = expect_context::<CurrentUser>();
-    let refresh_scheduled = StoredValue::new(false);
-    let refresh = move || {
-        // Combine changes that follow each other quickly.
-        if refresh_scheduled.try_update_value(|refresh_scheduled| std::mem::replace(refresh_scheduled, true))
-            != Some(false)
-        {
-            return;
-        }
-        let refresh_now = move || {
-            if refresh_scheduled.try_set_value(false).is_none() {
-                spawn_local(user.refresh_approvals());
-            }
-        };
-        set_timeout(refresh_now, REFRESH_DELAY);
-    };
+    let refresh = throttled(move || spawn_local(user.refresh_approvals()));
     let znodes = &original.plan.identities;
     let tables = znodes
         .iter()

@@ -8,6 +8,7 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::api::{AuditEntry, AuditPage};
 
 use crate::api::ApiError;
+use crate::browser::scoped_interval;
 use crate::components::{
     FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, error_state, icon, local_and_utc,
     path_text, segmented_control, skeleton, slice_rows, virtual_rows,
@@ -149,9 +150,7 @@ fn List(selected: Memo<Option<String>>) -> impl IntoView {
             load(if log.read_untracked().ready { PageKind::Newest } else { PageKind::Initial });
         }
     };
-    if let Ok(timer) = set_interval_with_handle(refresh, REFRESH_INTERVAL) {
-        on_cleanup(move || timer.clear());
-    }
+    scoped_interval(refresh, REFRESH_INTERVAL);
 
     let keys = Memo::new(move |_| log.read().entries.iter().map(|entry| entry.seq).collect::<Vec<_>>());
     let handle = ListHandle::new();

@@ -9,6 +9,7 @@ use zooscope_protocol::api::{AuditAction, AuditEntry, AuditSnapshot};
 use zooscope_protocol::{Action, Plan, ZnodePath};
 
 use crate::api::ApiError;
+use crate::browser::scoped_interval;
 use crate::components::{
     CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc, path_links,
     plan_details, prose, section, skeleton,
@@ -44,9 +45,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
             load();
         }
     };
-    if let Ok(timer) = set_interval_with_handle(refresh, REFRESH_INTERVAL) {
-        on_cleanup(move || timer.clear());
-    }
+    scoped_interval(refresh, REFRESH_INTERVAL);
     let title = move || {
         action.with(|action| match action {
             Some(Ok(action)) => action.lines.last().map(|line| escape_invisible(&text::entry_title(line))),

@@ -2,12 +2,12 @@
 
 use leptos::html::Div;
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::history::{ContentionBy, ContentionRow};
 use zooscope_protocol::view::{Deadlock, Overview as Summary};
 use zooscope_protocol::{Lock, Timestamp};
 
+use crate::browser::{set_focus, sibling};
 use crate::components::{
     dynamic, elapsed_with_level, keyed_rows, latest, level_mark, option_control, path_text, pointer_position,
     time_axis, time_chart, worst_level,
@@ -340,12 +340,7 @@ fn row_chart(map: ContentionMap, name: String, recorded: Memo<Option<ContentionR
 /// The same column of the next or previous row.
 fn focus_row(element: NodeRef<Div>, forward: bool) {
     let row = element.get_untracked().and_then(|element| element.closest("tr").ok().flatten());
-    let next =
-        row.and_then(|row| if forward { row.next_element_sibling() } else { row.previous_element_sibling() });
-    let chart = next.and_then(|row| row.query_selector(".row-chart").ok().flatten());
-    if let Some(chart) = chart.and_then(|chart| chart.dyn_into::<web_sys::HtmlElement>().ok()) {
-        let _ = chart.focus();
-    }
+    set_focus(row.and_then(|row| sibling(&row, forward)?.query_selector(".row-chart").ok()?));
 }
 
 /// The time of a column, and what happened in it.

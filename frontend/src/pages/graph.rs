@@ -8,6 +8,7 @@ use wasm_bindgen::JsCast;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitGraph, WaitNode};
 
+use crate::browser::has_modifier;
 use crate::components::{Icon, dynamic, icon, keyed_rows, latest, track_drag};
 use crate::format::{identity_name, short_session};
 use crate::router::Router;
@@ -375,7 +376,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
 }
 
 fn handle_key(graph: GraphView, router: Router, event: &web_sys::KeyboardEvent) {
-    if event.ctrl_key() || event.meta_key() || event.alt_key() {
+    if has_modifier(event) {
         return;
     }
     let focus_neighbour = |direction: Direction| {

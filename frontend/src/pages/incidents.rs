@@ -7,6 +7,7 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::{FindingSubject, Timestamp};
 
+use crate::browser::scoped_interval;
 use crate::components::{
     Icon, dynamic, elapsed, empty_state, error_state, keyed_rows, latest, level_of, level_word,
     local_and_utc, prose, skeleton, write_clipboard,
@@ -106,9 +107,7 @@ pub(crate) fn Incidents() -> impl IntoView {
             list.load();
         }
     };
-    if let Ok(timer) = set_interval_with_handle(refresh, REFRESH_INTERVAL) {
-        on_cleanup(move || timer.clear());
-    }
+    scoped_interval(refresh, REFRESH_INTERVAL);
     let ids = Memo::new(move |_| {
         let ids =
             |incidents: &Vec<Incident>| incidents.iter().map(|incident| incident.id).collect::<Vec<u64>>();

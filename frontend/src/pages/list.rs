@@ -3,9 +3,9 @@
 
 use leptos::attr::Attribute;
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
 use zooscope_protocol::View;
 
+use crate::browser::closest_target;
 use crate::components::{
     FilterField, Icon, ListHandle, ListKind, dynamic, icon, latest, loading_state, no_matches,
     option_control, slice_rows, virtual_rows,
@@ -247,22 +247,17 @@ pub(crate) fn row_attributes(
             data-testid=testid
             aria-rowindex=move || (index.get() + 2).to_string()
             on:click=move |event: web_sys::MouseEvent| {
-                if !is_on_link(&event) {
+                if closest_target(&event, "a").is_none() {
                     open();
                 }
             }
             on:keydown=move |event: web_sys::KeyboardEvent| {
-                if event.key() == "Enter" && !is_on_link(&event) {
+                if event.key() == "Enter" && closest_target(&event, "a").is_none() {
                     open_by_key();
                 }
             }
         />
     }
-}
-
-fn is_on_link(event: &web_sys::Event) -> bool {
-    let element = event.target().and_then(|target| target.dyn_into::<web_sys::Element>().ok());
-    element.is_some_and(|element| element.closest("a").ok().flatten().is_some())
 }
 
 /// Shown below a list that has more rows than the server sends.

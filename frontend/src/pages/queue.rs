@@ -12,6 +12,7 @@ use zooscope_protocol::{
     Action, DeadLetterOrigin, Finding, Item, Node, Queue, Target, Timestamp, View, ZnodePath,
 };
 
+use crate::browser::has_modifier;
 use crate::components::{
     FilterField, Icon, ListHandle, ListKind, REPLAY, REQUEUE, countdown, detection_note, dynamic, elapsed,
     elapsed_with_level, empty_state, error_state, figure, finding_list, icon, item_button, latest,
@@ -284,7 +285,7 @@ fn row(
             aria-selected=move || is_chosen.get().to_string()
             on:click=move |_| open()
             on:keydown=move |event| {
-                let plain = !(event.ctrl_key() || event.meta_key() || event.alt_key());
+                let plain = !has_modifier(&event);
                 match event.key().as_str() {
                     "Enter" => open(),
                     "x" if plain => select(false),

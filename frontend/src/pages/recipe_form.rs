@@ -7,6 +7,7 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Declaration;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
 
+use crate::browser::{scoped_timeout, set_focus};
 use crate::components::{CopyButton, dynamic, level_mark, path_text, protection_note};
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
 use crate::router::{Page, Route, Router};
@@ -63,9 +64,7 @@ impl RecipeForm {
     pub(crate) fn edit(self, declaration: &Declaration) {
         self.fill(declaration);
         self.edited_name.set(Some(declaration.name.clone()));
-        if let Some(first) = self.first.get_untracked() {
-            let _ = first.focus();
-        }
+        set_focus(self.first.get_untracked());
     }
 
     pub(crate) fn prefill(self, route: &Route) {
@@ -155,10 +154,8 @@ pub(crate) fn recipe_form(
     let request_number = StoredValue::new(0_u32);
     Effect::new(move || {
         let (declaration, cluster) = (declaration.get(), router.cluster());
-        let own_number = request_number.try_update_value(|request_number| {
-            *request_number = request_number.wrapping_add(1);
-            *request_number
-        });
+        request_number.update_value(|number| *number = number.wrapping_add(1));
+        let own_number = request_number.try_get_value();
         let Some(declaration) = declaration else {
             state.set(TrialState::Incomplete);
             return;
@@ -174,9 +171,6 @@ pub(crate) fn recipe_form(
         // Send only the last version, and ignore outdated responses.
         let is_last = move || request_number.try_get_value() == own_number;
         let try_recipe = move || {
-            if !is_last() {
-                return;
-            }
             spawn_local(async move {
                 let response = api::try_recipe(&cluster, &declaration).await;
                 if is_last() {
@@ -187,7 +181,7 @@ pub(crate) fn recipe_form(
                 }
             });
         };
-        set_timeout(try_recipe, TYPING_DELAY);
+        scoped_timeout(try_recipe, TYPING_DELAY);
     });
     view! {
         <div class="trial">

@@ -8,6 +8,7 @@ use zooscope_protocol::api::{LoginMethod, LoginRequest};
 use zooscope_protocol::auth::SignInError;
 
 use crate::api::ApiError;
+use crate::browser::set_focus;
 use crate::components::{Icon, dynamic, error_message, sized, skeleton};
 use crate::router::{encode, parse_sign_in_error, return_url};
 use crate::state::theme;
@@ -98,7 +99,8 @@ fn password_form() -> impl IntoView {
         let body = LoginRequest { user: read(user).trim().to_owned(), password: read(password) };
         if body.user.is_empty() || body.password.is_empty() {
             message.set(Some("Enter your user name and password.".to_owned()));
-            focus_field(if body.user.is_empty() { user } else { password });
+            let empty_field = if body.user.is_empty() { user } else { password };
+            set_focus(empty_field.get_untracked());
             return;
         }
         working.set(true);
@@ -111,17 +113,13 @@ fn password_form() -> impl IntoView {
                     if let Some(password) = password.get_untracked() {
                         password.set_value("");
                     }
-                    focus_field(password);
+                    set_focus(password.get_untracked());
                 }
             }
         });
     };
     // Browsers ignore `autofocus` after the page has loaded.
-    Effect::new(move || {
-        if let Some(user) = user.get() {
-            let _ = user.focus();
-        }
-    });
+    Effect::new(move || set_focus(user.get()));
     let problem = move || message.get().map(|message| error_message(&message));
     view! {
         <form class="sheet-form sign-in-form" method="post" on:submit=submit aria-label="Sign in">
@@ -160,12 +158,6 @@ fn password_form() -> impl IntoView {
                 {dynamic(move || if working.get() { "Signing in…" } else { "Sign in" })}
             </button>
         </form>
-    }
-}
-
-fn focus_field(field: NodeRef<Input>) {
-    if let Some(field) = field.get_untracked() {
-        let _ = field.focus();
     }
 }
 

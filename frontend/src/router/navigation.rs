@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use wasm_bindgen::{JsCast, JsValue};
 
+use crate::browser::closest_target;
 use crate::router::{Page, Route, SIGN_IN_PATH, sign_in_url, site_url};
 use crate::text;
 
@@ -146,8 +147,7 @@ impl Router {
         if not_plain || event.meta_key() || event.ctrl_key() || event.shift_key() || event.alt_key() {
             return;
         }
-        let target = event.target().and_then(|target| target.dyn_into::<web_sys::Element>().ok());
-        let anchor = target.and_then(|element| element.closest("a[href]").ok().flatten());
+        let anchor = closest_target(event, "a[href]");
         let Some(anchor) = anchor.and_then(|anchor| anchor.dyn_into::<web_sys::HtmlAnchorElement>().ok())
         else {
             return;

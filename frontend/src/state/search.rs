@@ -8,6 +8,7 @@ use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{RefusalCode, ZnodePath};
 
 use crate::api;
+use crate::browser::scoped_timeout;
 
 const TYPING_DELAY: Duration = Duration::from_millis(200);
 const BUSY_DELAY: Duration = Duration::from_millis(300);
@@ -72,8 +73,8 @@ impl ZnodeSearch {
             search.all_data.set(false);
             search.reset(!is_empty);
             let start = move || search.load(search.run.get_value(), None, Allowance::new(limit));
-            if !is_empty && let Ok(timer) = set_timeout_with_handle(start, TYPING_DELAY) {
-                on_cleanup(move || timer.clear());
+            if !is_empty {
+                scoped_timeout(start, TYPING_DELAY);
             }
         });
         search

@@ -9,6 +9,7 @@ use zooscope_protocol::view::{LockDetail, QueueDetail};
 use zooscope_protocol::{Action, Content, Member, Outcome, RefusalCode, View};
 
 use crate::api::{ApiError, ExecuteResponse};
+use crate::browser::{scoped_interval, throttled};
 use crate::components::change_count;
 use crate::format::Level;
 use crate::state::{ClusterState, CurrentUser, Review, Reviews, Toasts, ViewHandle, use_view};
@@ -16,8 +17,6 @@ use crate::{api, text};
 
 /// Plans expire after two minutes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
-/// Combine changes that follow each other quickly.
-const REPLAN_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "there is one of it, while its sheet is open")]
@@ -94,7 +93,13 @@ pub(crate) fn replan_on_change(
     let is_plan_shown = move || {
         stage.try_with_untracked(|stage| matches!(stage, Stage::Ready(_) | Stage::Changed(..))) == Some(true)
     };
-    let replan_scheduled = StoredValue::new(false);
+    let replan = move || {
+        if is_plan_shown() {
+            plan();
+        }
+    };
+    // Don't wait for a busy lock to become quiet.
+    let replan_soon = throttled(replan);
     Effect::new(move || {
         if changes.get() == 0 || !is_plan_shown() || !is_connected.get_untracked() {
             return;
@@ -106,33 +111,11 @@ pub(crate) fn replan_on_change(
                     *stage = Stage::Gone(plan.clone());
                 }
             });
-            return;
-        }
-        // Don't wait for a busy lock to become quiet.
-        if replan_scheduled.get_value() {
-            return;
-        }
-        replan_scheduled.set_value(true);
-        let replan = move || {
-            if replan_scheduled.try_set_value(false).is_none() && is_plan_shown() {
-                plan();
-            }
-        };
-        set_timeout(replan, REPLAN_DELAY);
-    });
-    let refresh = set_interval_with_handle(
-        move || {
-            if is_plan_shown() {
-                plan();
-            }
-        },
-        REFRESH_INTERVAL,
-    );
-    on_cleanup(move || {
-        if let Ok(refresh) = refresh {
-            refresh.clear();
+        } else {
+            replan_soon();
         }
     });
+    scoped_interval(replan, REFRESH_INTERVAL);
     target
 }
 

@@ -9,6 +9,7 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
 
+use crate::browser::{has_modifier, scoped_interval, scoped_timeout};
 use crate::components::{
     Icon, ListHandle, ListKind, bar_names, dynamic, empty_state, error_state, icon, latest, name_text,
     option_control, pointer_position, rows_box, short_time, skeleton, slice_rows, text_of, time_axis,
@@ -210,9 +211,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
     Effect::new(move || {
         let (cluster, path, range) = (router.cluster(), path.clone(), state.range.get());
         let load = move || state.load(cluster, path, range);
-        if let Ok(timer) = set_timeout_with_handle(load, LOAD_DELAY) {
-            on_cleanup(move || timer.clear());
-        }
+        scoped_timeout(load, LOAD_DELAY);
     });
     // Until a time is selected, the chart follows the present. Longer ranges take the server too long.
     let refresh = move || {
@@ -222,9 +221,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
             state.show_latest();
         }
     };
-    if let Ok(timer) = set_interval_with_handle(refresh, REFRESH_INTERVAL) {
-        on_cleanup(move || timer.clear());
-    }
+    scoped_interval(refresh, REFRESH_INTERVAL);
     let worst = Memo::new(move |_| state.with(worst_hold).flatten());
     // Keep the chart while other data arrives, because it has the focus.
     let content = Memo::new(move |_| {
@@ -415,7 +412,7 @@ fn client_lane(state: TimelineState, lanes: Memo<Vec<Lane>>, client: String) -> 
 }
 
 fn handle_key(state: TimelineState, event: &web_sys::KeyboardEvent) {
-    if event.ctrl_key() || event.meta_key() || event.alt_key() {
+    if has_modifier(event) {
         return;
     }
     let range = state.range.get_untracked();

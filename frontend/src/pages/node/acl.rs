@@ -1,16 +1,14 @@
 //! The ACL of a znode, and the form that replaces it.
 
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
 use zooscope_protocol::action::{ExpectedZnode, SetAcl};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedTree, Selection};
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
 use crate::api::ApiError;
-use crate::components::{
-    EDIT_ACL, action_button, after_dialog_closes, dialog_head, dynamic, keyed_rows, modal, section,
-};
+use crate::browser::{after_dialog_closes, find_element, set_focus};
+use crate::components::{EDIT_ACL, action_button, dialog_head, dynamic, keyed_rows, modal, section};
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
 use crate::state::{BulkJobs, BulkReview, Reviews, node_identity, use_view};
@@ -278,10 +276,5 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
 
 /// After an entry was added or removed.
 fn focus_last_entry() {
-    request_animation_frame(|| {
-        let field = document().query_selector(".acl-entry:last-of-type select").ok().flatten();
-        if let Some(field) = field.and_then(|field| field.dyn_into::<web_sys::HtmlElement>().ok()) {
-            let _ = field.focus();
-        }
-    });
+    request_animation_frame(|| set_focus(find_element(".acl-entry:last-of-type select")));
 }

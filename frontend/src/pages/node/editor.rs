@@ -4,13 +4,13 @@ mod conflict;
 
 use leptos::html::{Input, Textarea};
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::{Action, Bytes, Node};
 
 use self::conflict::{Choice, conflict_banner, merge_view};
 use crate::api::{self, ApiError};
+use crate::browser::{find_element, set_focus};
 use crate::components::{EDIT, action_button, button, data_diff, dynamic, latest, level_mark};
 use crate::format::{Draft, Level, Merge, MergeRegion};
 use crate::router::{Router, encode};
@@ -195,11 +195,7 @@ pub(super) fn editor_section(editor: Editor, is_deleted: Signal<bool>) -> impl I
 fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     let (cluster, reviews) = (expect_context::<ClusterState>(), expect_context::<Reviews>());
     let field = NodeRef::<Textarea>::new();
-    Effect::new(move || {
-        if let Some(field) = field.get() {
-            let _ = field.focus();
-        }
-    });
+    Effect::new(move || set_focus(field.get()));
     let disabled_reason = Memo::new(move |_| {
         let deleted = is_deleted.get().then(|| "This znode was deleted.".to_owned());
         let invalid = || editor.result.read().as_ref().err().map(|reason| (*reason).to_owned());
@@ -207,7 +203,7 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     });
     let discard = move || {
         editor.close();
-        request_animation_frame(focus_edit_button);
+        request_animation_frame(|| set_focus(find_element("[data-key='e']")));
     };
     let is_text = Memo::new(move |_| editor.draft.read().is_text());
     let changes = move || {
@@ -248,13 +244,6 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
         </section>
     }
     .into_any()
-}
-
-fn focus_edit_button() {
-    let element = document().query_selector("[data-key='e']").ok().flatten();
-    if let Some(element) = element.and_then(|element| element.dyn_into::<web_sys::HtmlElement>().ok()) {
-        let _ = element.focus();
-    }
 }
 
 fn format_label(editor: Editor) -> AnyView {

@@ -4,9 +4,8 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Action, Bytes, QueueKind};
 
-use crate::components::{
-    after_dialog_closes, dialog_head, dynamic, guarded_button, modal, segmented_control,
-};
+use crate::browser::after_dialog_closes;
+use crate::components::{dialog_head, dynamic, guarded_button, modal, segmented_control};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::parse_local_time;
 use crate::router::Router;

@@ -4,7 +4,8 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{DeadLetter, Due, GiveBack, QueueEnd, Requeue, ReturnPosition};
 use zooscope_protocol::{Action, Item, Target, Timestamp};
 
-use crate::components::{Icon, after_dialog_closes, dialog_head, icon, menu_choice, modal, name_text};
+use crate::browser::after_dialog_closes;
+use crate::components::{Icon, dialog_head, icon, menu_choice, modal, name_text};
 use crate::pages::queue::context::QueueContext;
 use crate::router::Router;
 use crate::state::{Reviews, item_identity};

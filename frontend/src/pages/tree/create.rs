@@ -6,9 +6,8 @@ use zooscope_protocol::action::{Create, CreateMode};
 use zooscope_protocol::{Action, Bytes, ZnodePath};
 
 use super::TreeDialogs;
-use crate::components::{
-    after_dialog_closes, dialog_head, dynamic, focus_field_on_mount, modal, segmented_control,
-};
+use crate::browser::after_dialog_closes;
+use crate::components::{dialog_head, dynamic, focus_field_on_mount, modal, segmented_control};
 use crate::format::parse_duration;
 use crate::lists::join_path;
 use crate::router::Router;

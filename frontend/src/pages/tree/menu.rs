@@ -5,9 +5,8 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::{Action, Node, Target, View, ZnodePath};
 
 use super::{TreeDialog, TreeDialogs};
-use crate::components::{
-    Icon, after_dialog_closes, dialog_head, icon, menu_choice, modal, path_text, write_clipboard,
-};
+use crate::browser::after_dialog_closes;
+use crate::components::{Icon, dialog_head, icon, menu_choice, modal, path_text, write_clipboard};
 use crate::router::Router;
 use crate::state::{ClusterState, Permissions, Reviews, node_identity, use_view};
 

@@ -6,6 +6,7 @@ use zooscope_protocol::Child;
 
 use super::menu::menu_button;
 use super::{TreeDialog, TreeState};
+use crate::browser::{set_focus, sibling};
 use crate::components::{Icon, dynamic, highlight_class, icon, latest};
 use crate::format::{format_size, recipe_summary, short_session};
 use crate::lists::{ancestors, parent_path};
@@ -128,12 +129,7 @@ fn sizes(child: &Child) -> AnyView {
 }
 
 fn focus_beside(event: &web_sys::KeyboardEvent, forward: bool) {
-    let current = event.current_target().and_then(|target| target.dyn_into::<web_sys::Element>().ok());
-    let next = current
-        .and_then(|row| if forward { row.next_element_sibling() } else { row.previous_element_sibling() });
-    if let Some(row) = next.and_then(|row| row.dyn_into::<web_sys::HtmlElement>().ok()) {
-        let _ = row.focus();
-    }
+    set_focus(event.current_target().and_then(|row| sibling(row.dyn_ref()?, forward)));
 }
 
 /// Returns whether the row is rendered.

@@ -1,0 +1,89 @@
+//! Helpers for the focus, events and timers.
+
+use std::time::Duration;
+
+use leptos::html::{Div, ElementType};
+use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use web_sys::{Element, Event, EventTarget, HtmlElement, KeyboardEvent};
+
+pub(crate) fn find_element(selector: &str) -> Option<Element> {
+    document().query_selector(selector).ok()?
+}
+
+pub(crate) fn open_dialog() -> Option<Element> {
+    find_element("dialog[open]")
+}
+
+pub(crate) fn sibling(element: &Element, forward: bool) -> Option<Element> {
+    if forward { element.next_element_sibling() } else { element.previous_element_sibling() }
+}
+
+/// The target of the event or its nearest ancestor that matches.
+pub(crate) fn closest_target(event: &Event, selector: &str) -> Option<Element> {
+    event.target()?.dyn_ref::<Element>()?.closest(selector).ok()?
+}
+
+/// `false` if the container was removed.
+pub(crate) fn is_inside(container: NodeRef<Div>, target: Option<EventTarget>) -> bool {
+    let node = target.as_ref().and_then(|target| target.dyn_ref());
+    container.try_get_untracked().flatten().is_some_and(|container| container.contains(node))
+}
+
+/// Shift does not count.
+pub(crate) fn has_modifier(event: &KeyboardEvent) -> bool {
+    event.ctrl_key() || event.meta_key() || event.alt_key()
+}
+
+pub(crate) fn set_focus(element: Option<impl JsCast>) {
+    if let Some(element) = element.and_then(|element| element.dyn_into::<HtmlElement>().ok()) {
+        let _ = element.focus();
+    }
+}
+
+/// Focuses the element when it is mounted.
+pub(crate) fn focus_without_scrolling<E: ElementType<Output: JsCast + Clone>>(element: NodeRef<E>) {
+    Effect::new(move || {
+        let Some(element) = element.get() else { return };
+        request_animation_frame(move || {
+            let options = web_sys::FocusOptions::new();
+            options.set_prevent_scroll(true);
+            let _ = element.unchecked_ref::<HtmlElement>().focus_with_options(&options);
+        });
+    });
+}
+
+/// Waits until a closing dialog has restored the focus, so that the next one can restore it too.
+pub(crate) fn after_dialog_closes(then: impl FnOnce() + 'static) {
+    request_animation_frame(move || request_animation_frame(then));
+}
+
+/// Cancelled when the calling effect runs again or its component is removed.
+pub(crate) fn scoped_timeout(run: impl FnOnce() + 'static, delay: Duration) {
+    if let Ok(timer) = set_timeout_with_handle(run, delay) {
+        on_cleanup(move || timer.clear());
+    }
+}
+
+/// Ends when the calling component is removed.
+pub(crate) fn scoped_interval(run: impl Fn() + 'static, interval: Duration) {
+    if let Ok(timer) = set_interval_with_handle(run, interval) {
+        on_cleanup(move || timer.clear());
+    }
+}
+
+/// Combines all calls within a quarter of a second into one at its end.
+pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
+    let is_scheduled = StoredValue::new(false);
+    let run_if_mounted = move || {
+        if is_scheduled.try_set_value(false).is_none() {
+            run();
+        }
+    };
+    move || {
+        if is_scheduled.try_get_value() == Some(false) {
+            is_scheduled.set_value(true);
+            set_timeout(run_if_mounted, Duration::from_millis(250));
+        }
+    }
+}
