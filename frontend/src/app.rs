@@ -84,7 +84,7 @@ fn App() -> impl IntoView {
     provide_context(reviews);
     let user = CurrentUser::follow(stream);
     provide_context(user);
-    provide_context(Permissions::new(user));
+    provide_context(Permissions::new(user, router));
     let freeze_dialog_state = RwSignal::new(None);
     let cluster_name = Memo::new(move |_| router.cluster());
     let cluster = ClusterState::follow(stream, history, user, cluster_name.into());

@@ -7,14 +7,15 @@ use zooscope_protocol::api::FreezeBody;
 use crate::components::{
     Icon, dialog_head, dynamic, error_message, guarded_button, icon, is_reason_missing, modal, prose,
 };
-use crate::state::{CurrentUser, global_disabled_reason};
+use crate::state::{CurrentUser, Permissions};
 use crate::{api, text};
 
 /// `Some(true)` while the dialog for stopping is open, `Some(false)` for resuming.
 pub(crate) type FreezeDialogState = RwSignal<Option<bool>>;
 
 pub(crate) fn freeze_disabled_reason(on: bool) -> impl Fn() -> Option<String> + Copy + Send + Sync {
-    global_disabled_reason(if on { "freeze" } else { "thaw" })
+    let permissions = expect_context::<Permissions>();
+    move || permissions.disabled_reason("/", if on { "freeze" } else { "thaw" })
 }
 
 #[component]

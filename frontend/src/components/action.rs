@@ -9,7 +9,7 @@ use zooscope_protocol::{
 
 use crate::components::dynamic;
 use crate::router::Router;
-use crate::state::{ClusterState, Permissions, Reviews, item_identity, use_view};
+use crate::state::{ClusterState, Reviews, item_identity, use_view};
 use crate::text;
 
 #[derive(Clone, Copy)]
@@ -73,13 +73,13 @@ pub(crate) fn action_button(
     review: impl Fn(Reviews, &str) + 'static,
 ) -> AnyView {
     let (cluster, reviews) = (expect_context::<ClusterState>(), expect_context::<Reviews>());
-    let (permissions, router) = (expect_context::<Permissions>(), expect_context::<Router>());
+    let router = expect_context::<Router>();
     let path = Memo::new(move |_| path());
-    let permission_missing = move || {
-        permissions.disabled_reason(&router.cluster(), path.read().as_ref()?.as_str(), button.permission)
+    let common_reason = move || match &*path.read() {
+        Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),
+        None => cluster.disabled_reason.get(),
     };
-    let disabled_reason =
-        Memo::new(move |_| cluster.disabled_reason.get().or_else(permission_missing).or_else(&other_reason));
+    let disabled_reason = Memo::new(move |_| common_reason().or_else(&other_reason));
     let working =
         Memo::new(move |_| target().is_some_and(|target| reviews.is_in_progress(&router.cluster(), &target)));
     view! {

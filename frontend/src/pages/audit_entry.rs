@@ -18,7 +18,7 @@ use crate::format::{Level, ZnodeData, escape_invisible, format_size, format_time
 use crate::pages::list::detail_head;
 use crate::pages::node::{access_list, data_view};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, Permissions, Reviews, utc_offset_minutes};
+use crate::state::{ClusterState, Reviews, utc_offset_minutes};
 use crate::{api, text};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -105,21 +105,17 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     let entry = action.lines.iter().find(|line| line.outcome.as_deref() == Some("done"))?;
     let snapshot = action.snapshots.iter().find(|snapshot| snapshot.stat.owner().is_none())?;
     let (reviews, router) = (expect_context::<Reviews>(), expect_context::<Router>());
-    let (cluster, permissions) = (expect_context::<ClusterState>(), expect_context::<Permissions>());
+    let cluster = expect_context::<ClusterState>();
     let (cluster_name, path) = (entry.cluster.clone(), snapshot.path.clone());
     let (subject, audit_id) = (path.parent().unwrap_or_else(ZnodePath::root), entry.audit_id.clone());
     let entry_cluster = cluster_name.clone();
     let disabled_reason = move || {
-        let current_cluster = router.cluster();
-        if current_cluster != entry_cluster {
+        if router.cluster() != entry_cluster {
             return Some(format!(
                 "This action belongs to the cluster {entry_cluster}. Open that cluster to restore it."
             ));
         }
-        cluster
-            .disabled_reason
-            .get()
-            .or_else(|| permissions.disabled_reason(&current_cluster, path.as_str(), "restore"))
+        cluster.action_disabled_reason(path.as_str(), "restore")
     };
     let press = move || {
         let action = Action::Restore(Restore { audit_id: audit_id.clone() });

@@ -203,8 +203,7 @@ fn incident_tools(incident: &Incident, id: u64, list: IncidentList) -> AnyView {
     let route = incident_route(incident, list.router);
     let permissions = expect_context::<Permissions>();
     let path = incident.about.path().map_or_else(|| "/".to_owned(), ToString::to_string);
-    let disabled_reason =
-        Memo::new(move |_| permissions.disabled_reason(&list.router.cluster(), &path, "mute"));
+    let disabled_reason = Memo::new(move |_| permissions.disabled_reason(&path, "mute"));
     let is_muted = incident.muted_until.is_some();
     let offered = MUTES.into_iter().filter(|(minutes, _)| *minutes > 0 || is_muted);
     let offered = offered.map(|(minutes, label)| (minutes.to_string(), label));

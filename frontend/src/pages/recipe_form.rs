@@ -11,7 +11,7 @@ use crate::browser::{scoped_timeout, set_focus};
 use crate::components::{CopyButton, dynamic, level_mark, path_text, protection_note};
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, Toasts, global_disabled_reason};
+use crate::state::{ClusterState, Toasts};
 use crate::{api, text};
 
 /// Delay after the last keystroke.
@@ -354,7 +354,6 @@ fn save_button(
     let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
     let is_saving = RwSignal::new(false);
-    let permission_missing = global_disabled_reason("declare_recipe");
     let disabled_reason = Memo::new(move |_| {
         let name = form.name.get().trim().to_owned();
         let is_own_name = form.edited_name().is_some_and(|edited| edited == name);
@@ -362,7 +361,7 @@ fn save_button(
             let (name, is_saved) = existing_names.iter().find(|(existing, _)| *existing == name)?;
             (!is_own_name).then(|| text::name_taken(name, *is_saved))
         });
-        let reason = cluster.disabled_reason.get().or_else(permission_missing).or(name_taken);
+        let reason = cluster.action_disabled_reason("/", "declare_recipe").or(name_taken);
         let state_reason = state.with(|state| match state {
             TrialState::Found(_) => None,
             TrialState::Incomplete => Some("Complete the form first."),

@@ -9,7 +9,7 @@ use crate::components::{dynamic, level_mark, prose, section, skeleton};
 use crate::format::Level;
 use crate::pages::recipe_form::{RecipeForm, recipe_form};
 use crate::router::Router;
-use crate::state::{ClusterState, Toasts, global_disabled_reason};
+use crate::state::{ClusterState, Toasts};
 use crate::{api, text};
 
 type RecipesSignal = RwSignal<Option<Result<api::Recipes, String>>>;
@@ -120,8 +120,7 @@ fn row_buttons(
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
-    let permission_missing = global_disabled_reason("declare_recipe");
-    let disabled_reason = Memo::new(move |_| cluster.disabled_reason.get().or_else(permission_missing));
+    let disabled_reason = Memo::new(move |_| cluster.action_disabled_reason("/", "declare_recipe"));
     let (edited, name) = (declaration.clone(), declaration.name.clone());
     let (to_restore, declared_name) = (declaration.clone(), declaration.name.clone());
     let remove = move |()| {

@@ -5,7 +5,7 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, View};
 
 use crate::connection_status::ConnectionStatus;
 use crate::state::stream::ClusterUnavailable;
-use crate::state::{ConnectionState, CurrentUser, History, Stream, use_view};
+use crate::state::{ConnectionState, CurrentUser, History, Permissions, Stream, use_view};
 use crate::text;
 
 #[derive(Clone, Copy)]
@@ -16,6 +16,7 @@ pub(crate) struct ClusterState {
     pub(crate) unavailable: Memo<bool>,
     /// Why actions are disabled; `None` if they are enabled.
     pub(crate) disabled_reason: Memo<Option<String>>,
+    permissions: Permissions,
 }
 
 impl ClusterState {
@@ -45,7 +46,12 @@ impl ClusterState {
             )
         });
         provide_context(ClusterUnavailable(unavailable));
-        Self { status, info, unavailable, disabled_reason }
+        Self { status, info, unavailable, disabled_reason, permissions: expect_context() }
+    }
+
+    /// Why the user cannot execute this action now. Reactive.
+    pub(crate) fn action_disabled_reason(self, path: &str, permission: &str) -> Option<String> {
+        self.disabled_reason.get().or_else(|| self.permissions.disabled_reason(path, permission))
     }
 
     pub(crate) fn is_stale(self) -> bool {

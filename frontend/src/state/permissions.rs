@@ -1,6 +1,5 @@
 //! Caches what the user may do at each path.
 
-use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, VecDeque};
 
 use leptos::prelude::*;
@@ -17,21 +16,19 @@ const MAX_PATHS: usize = 512;
 const MAX_QUEUED: usize = 64;
 const MAX_PARALLEL_REQUESTS: u32 = 4;
 
+/// A cluster and a path.
 type PathKey = (String, String);
 
 #[derive(Clone, Copy)]
 pub(crate) struct Permissions {
     user: CurrentUser,
-    inner: StoredValue<Inner, LocalStorage>,
+    router: Router,
+    cache: StoredValue<HashMap<PathKey, CachedPermissions>>,
+    queue: StoredValue<VecDeque<PathKey>>,
+    requests_in_flight: StoredValue<u32>,
 }
 
 #[derive(Default)]
-struct Inner {
-    cache: RefCell<HashMap<PathKey, CachedPermissions>>,
-    queue: RefCell<VecDeque<PathKey>>,
-    requests_in_flight: Cell<u32>,
-}
-
 struct CachedPermissions {
     response: ArcRwSignal<Option<PermissionsBody>>,
     /// The permissions version of the request.
@@ -39,49 +36,46 @@ struct CachedPermissions {
 }
 
 impl Permissions {
-    pub(crate) fn new(user: CurrentUser) -> Self {
-        Self { user, inner: StoredValue::new_local(Inner::default()) }
+    pub(crate) fn new(user: CurrentUser, router: Router) -> Self {
+        let (cache, queue, requests_in_flight) = Default::default();
+        Self { user, router, cache, queue, requests_in_flight }
     }
 
     /// `None` if the action is allowed, and until the server has answered. Reactive.
-    pub(crate) fn disabled_reason(self, cluster: &str, path: &str, permission: &str) -> Option<String> {
-        let response = self.path_permissions(cluster, path)?;
+    pub(crate) fn disabled_reason(self, path: &str, permission: &str) -> Option<String> {
+        let response = self.path_permissions(path)?;
         let response = response.read();
         let found = response.as_ref()?.permissions.iter().find(|known| known.permission == permission)?;
         found.because.clone().filter(|_| !found.allowed)
     }
 
-    fn path_permissions(self, cluster: &str, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {
-        let version = self.user.version();
+    fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {
+        let (version, cluster) = (self.user.version(), self.router.cluster());
         if version == 0 || cluster.is_empty() {
             return None;
         }
-        let key = (cluster.to_owned(), path.to_owned());
-        let (response, is_current) = self.inner.with_value(|inner| {
-            let mut cache = inner.cache.borrow_mut();
-            if cache.len() >= MAX_PATHS && !cache.contains_key(&key) {
-                cache.clear();
-            }
-            let entry = cache
-                .entry(key.clone())
-                .or_insert_with(|| CachedPermissions { response: ArcRwSignal::new(None), version: 0 });
-            let is_current = std::mem::replace(&mut entry.version, version) == version;
-            (entry.response.clone(), is_current)
-        });
-        if !is_current {
+        let key = (cluster, path.to_owned());
+        let mut cache = self.cache.write_value();
+        if cache.len() >= MAX_PATHS && !cache.contains_key(&key) {
+            cache.clear();
+        }
+        let entry = cache.entry(key.clone()).or_default();
+        let response = entry.response.clone();
+        if entry.version != version {
+            entry.version = version;
+            drop(cache);
             self.enqueue(key);
         }
         Some(response)
     }
 
     fn enqueue(self, key: PathKey) {
-        self.inner.with_value(|inner| {
-            let mut queue = inner.queue.borrow_mut();
+        self.queue.update_value(|queue| {
             queue.push_back(key);
             if queue.len() > MAX_QUEUED
                 && let Some(dropped) = queue.pop_front()
             {
-                inner.cache.borrow_mut().remove(&dropped);
+                self.cache.write_value().remove(&dropped);
             }
         });
         self.send_next();
@@ -89,43 +83,20 @@ impl Permissions {
 
     /// Newest first, because these are visible.
     fn send_next(self) {
-        let next = self.inner.try_with_value(|inner| {
-            let next = (inner.requests_in_flight.get() < MAX_PARALLEL_REQUESTS)
-                .then(|| inner.queue.borrow_mut().pop_back())
-                .flatten();
-            if next.is_some() {
-                inner.requests_in_flight.set(inner.requests_in_flight.get() + 1);
-            }
-            next
-        });
-        let Some((cluster, path)) = next.flatten() else { return };
+        if self.requests_in_flight.get_value() >= MAX_PARALLEL_REQUESTS {
+            return;
+        }
+        let Some(key) = self.queue.write_value().pop_back() else { return };
+        self.requests_in_flight.update_value(|count| *count += 1);
         spawn_local(async move {
-            let response = api::permissions(&cluster, &path).await;
-            let response = self.inner.try_with_value(|inner| {
-                inner.requests_in_flight.set(inner.requests_in_flight.get().saturating_sub(1));
-                let key = (cluster, path);
-                match response {
-                    Ok(response) => {
-                        inner.cache.borrow().get(&key).map(|cached| (cached.response.clone(), response))
-                    }
-                    Err(_) => {
-                        inner.cache.borrow_mut().remove(&key);
-                        None
-                    }
-                }
-            });
-            if let Some((signal, response)) = response.flatten() {
-                signal.set(Some(response));
+            let response = api::permissions(&key.0, &key.1).await;
+            self.requests_in_flight.update_value(|count| *count -= 1);
+            let signal = self.cache.read_value().get(&key).map(|cached| cached.response.clone());
+            match (signal, response) {
+                (Some(signal), Ok(response)) => signal.set(Some(response)),
+                _ => drop(self.cache.write_value().remove(&key)),
             }
             self.send_next();
         });
     }
-}
-
-/// Like [`Permissions::disabled_reason`], for permissions that do not depend on a path.
-pub(crate) fn global_disabled_reason(
-    permission: &'static str,
-) -> impl Fn() -> Option<String> + Copy + Send + Sync {
-    let (permissions, router) = (expect_context::<Permissions>(), expect_context::<Router>());
-    move || permissions.disabled_reason(&router.cluster(), "/", permission)
 }

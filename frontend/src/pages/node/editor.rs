@@ -167,7 +167,7 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
             Some(Err(error)) => return Some(error.message()),
             Some(Ok(node)) => node,
         };
-        let masked = || permissions.disabled_reason(&editor.router.cluster(), node.path.as_str(), "data");
+        let masked = || permissions.disabled_reason(node.path.as_str(), "data");
         if !node.readable {
             return Some(masked().unwrap_or_else(|| text::NOT_READABLE.to_owned()));
         }

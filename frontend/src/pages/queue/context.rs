@@ -6,8 +6,7 @@ use leptos::prelude::*;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{Item, Queue, QueueKind, Target, ZnodePath};
 
-use crate::router::Router;
-use crate::state::{ClusterState, Permissions, ViewHandle, item_identity};
+use crate::state::{ClusterState, ViewHandle, item_identity};
 
 #[derive(Clone, Copy)]
 pub(crate) struct QueueContext {
@@ -19,8 +18,6 @@ pub(crate) struct QueueContext {
     pub(crate) put_dialog_open: RwSignal<bool>,
     pub(crate) selection: ItemSelection,
     cluster: ClusterState,
-    permissions: Permissions,
-    router: Router,
 }
 
 impl QueueContext {
@@ -39,8 +36,6 @@ impl QueueContext {
             put_dialog_open: RwSignal::new(false),
             selection: ItemSelection::default(),
             cluster: expect_context(),
-            permissions: expect_context(),
-            router: expect_context(),
         }
     }
 
@@ -92,11 +87,8 @@ impl QueueContext {
     }
 
     pub(crate) fn action_disabled_reason(self, permission: &str) -> Option<String> {
-        let permission_missing = || {
-            let path = self.path.with_value(ToString::to_string);
-            self.permissions.disabled_reason(&self.router.cluster(), &path, permission)
-        };
-        self.cluster.disabled_reason.get().or_else(permission_missing).or_else(|| self.disabled_reason.get())
+        let common_reason = self.cluster.action_disabled_reason(self.path.read_value().as_str(), permission);
+        common_reason.or_else(|| self.disabled_reason.get())
     }
 }
 

@@ -8,7 +8,7 @@ use super::{TreeDialog, TreeDialogs};
 use crate::browser::after_dialog_closes;
 use crate::components::{Icon, dialog_head, icon, menu_choice, modal, path_text, write_clipboard};
 use crate::router::Router;
-use crate::state::{ClusterState, Permissions, Reviews, node_identity, use_view};
+use crate::state::{ClusterState, Reviews, node_identity, use_view};
 
 pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> AnyView {
     view! {
@@ -39,7 +39,7 @@ pub(crate) fn znode_menu_button(path: &str) -> AnyView {
 
 pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     let (router, reviews) = (expect_context::<Router>(), expect_context::<Reviews>());
-    let (cluster, permissions) = (expect_context::<ClusterState>(), expect_context::<Permissions>());
+    let cluster = expect_context::<ClusterState>();
     let Ok(znode) = ZnodePath::parse(&path) else { return ().into_any() };
     let view = use_view(move || Some((router.cluster(), View::Node { path: znode.clone() })));
     let node = Memo::new(move |_| view.read(|node: &Option<Box<Node>>| node.as_deref().cloned()).flatten());
@@ -49,13 +49,13 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
 
     let disabled_reason = move |permission: &'static str, own_reason: fn(&Node) -> Option<&'static str>| {
         Memo::new(move |_| {
-            let denied = || permissions.disabled_reason(&router.cluster(), &path.read_value(), permission);
+            let common_reason = cluster.action_disabled_reason(&path.read_value(), permission);
             let own_reason = || match &*node.read() {
                 Some(node) => own_reason(node),
                 None if view.is_ready() => Some("This znode does not exist."),
                 None => Some("Loading…"),
             };
-            cluster.disabled_reason.get().or_else(denied).or_else(|| own_reason().map(str::to_owned))
+            common_reason.or_else(|| own_reason().map(str::to_owned))
         })
     };
     let ephemeral = |node: &Node| node.stat.owner().map(|_| "Ephemeral znodes cannot have children.");
