@@ -80,10 +80,10 @@ fn App() -> impl IntoView {
     provide_context(history);
     let bulk_jobs = BulkJobs::new(toasts);
     provide_context(bulk_jobs);
-    let reviews = Reviews::new(stream);
-    provide_context(reviews);
     let user = CurrentUser::follow(stream);
     provide_context(user);
+    let reviews = Reviews::new(stream, router, toasts, user);
+    provide_context(reviews);
     provide_context(Permissions::new(user, router));
     let freeze_dialog_state = RwSignal::new(None);
     let cluster_name = Memo::new(move |_| router.cluster());

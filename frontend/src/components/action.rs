@@ -1,6 +1,7 @@
 //! Buttons that open the review dialog.
 
 use leptos::prelude::*;
+use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::view::{LockDetail, LockMembership};
 use zooscope_protocol::{
@@ -9,7 +10,7 @@ use zooscope_protocol::{
 
 use crate::components::dynamic;
 use crate::router::Router;
-use crate::state::{ClusterState, Reviews, item_identity, use_view};
+use crate::state::{ClusterState, Reviews, item_identity, member_identity, use_view};
 use crate::text;
 
 #[derive(Clone, Copy)]
@@ -34,24 +35,19 @@ impl ActionButton {
     }
 
     /// The main action of a row or page has the shortcut `.`.
-    const fn main(
-        label: &'static str,
-        working: &'static str,
-        testid: &'static str,
-        permission: &'static str,
-    ) -> Self {
-        Self { shortcut: Some("."), ..Self::new(label, working, testid, permission) }
+    const fn main(self) -> Self {
+        Self { shortcut: Some("."), ..self }
     }
 }
 
 pub(crate) const RELEASE: ActionButton =
-    ActionButton::main("Release…", "Releasing…", "release-button", "release");
+    ActionButton::new("Release…", "Releasing…", "release-button", "release").main();
 pub(crate) const RELEASE_LOCK: ActionButton =
-    ActionButton::main("Release lock…", "Releasing…", "release-button", "release");
+    ActionButton::new("Release lock…", "Releasing…", "release-button", "release").main();
 pub(crate) const REQUEUE: ActionButton =
-    ActionButton::main("Requeue…", "Requeueing…", "requeue-button", "requeue");
+    ActionButton::new("Requeue…", "Requeueing…", "requeue-button", "requeue").main();
 pub(crate) const REPLAY: ActionButton =
-    ActionButton::main("Put back…", "Putting back…", "replay-button", "replay");
+    ActionButton::new("Put back…", "Putting back…", "replay-button", "replay").main();
 const ASK: ActionButton = ActionButton::new("Ask…", "Asking…", "revoke-button", "revoke");
 const FORCE: ActionButton = ActionButton::new("Release…", "Releasing…", "rung-release-button", "release");
 const CURE: ActionButton = ActionButton::new("Repair…", "Repairing…", "cure-button", "cure");
@@ -70,18 +66,16 @@ pub(crate) fn action_button(
     path: impl Fn() -> Option<ZnodePath> + Send + Sync + 'static,
     target: impl Fn() -> Option<ZnodePath> + Send + Sync + 'static,
     other_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
-    review: impl Fn(Reviews, &str) + 'static,
+    review: impl Fn(Reviews) + 'static,
 ) -> AnyView {
     let (cluster, reviews) = (expect_context::<ClusterState>(), expect_context::<Reviews>());
-    let router = expect_context::<Router>();
     let path = Memo::new(move |_| path());
     let common_reason = move || match &*path.read() {
         Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),
         None => cluster.disabled_reason.get(),
     };
     let disabled_reason = Memo::new(move |_| common_reason().or_else(&other_reason));
-    let working =
-        Memo::new(move |_| target().is_some_and(|target| reviews.is_in_progress(&router.cluster(), &target)));
+    let working = Memo::new(move |_| target().is_some_and(|target| reviews.is_in_progress(target)));
     view! {
         <span title=move || disabled_reason.get() class="action">
             <button
@@ -94,9 +88,7 @@ pub(crate) fn action_button(
                 aria-description=move || disabled_reason.get()
                 on:click=move |event| {
                     event.stop_propagation();
-                    if let Some(route) = router.route_untracked() {
-                        review(reviews, &route.cluster);
-                    }
+                    review(reviews);
                 }
                 on:keydown=|event| event.stop_propagation()
             >
@@ -120,9 +112,10 @@ fn release_button(
     disabled_reason: impl Fn() -> Option<String> + Send + Sync + 'static,
 ) -> AnyView {
     let target = move || lock().and_then(|_| Some(holder()?.path));
-    action_button(button, lock, target, disabled_reason, move |reviews, cluster| {
+    action_button(button, lock, target, disabled_reason, move |reviews| {
         if let (Some(lock), Some(holder)) = untrack(|| (lock(), holder())) {
-            reviews.release(cluster, &lock, &holder);
+            let seen = member_identity(&holder);
+            reviews.start(lock, Action::Release(seen.target()), Some(seen));
         }
     })
 }
@@ -202,18 +195,12 @@ pub(crate) fn item_button(
     };
     let path = queue.clone();
     let target = move || item.read().as_ref().map(|item| item.path.clone());
-    action_button(
-        button,
-        move || Some(path.clone()),
-        target,
-        disabled_reason,
-        move |reviews, cluster| {
-            if let Some(item) = item.get_untracked() {
-                let seen = item_identity(&item);
-                reviews.open_review(cluster, &queue, action(seen.target()), Some(seen));
-            }
-        },
-    )
+    let review = move |reviews: Reviews| {
+        if let Some(seen) = item.get_untracked().as_ref().map(item_identity) {
+            reviews.start(queue.clone(), action(seen.target()), Some(seen));
+        }
+    };
+    action_button(button, move || Some(path.clone()), target, disabled_reason, review)
 }
 
 /// `None` if the console cannot do it.
@@ -236,14 +223,16 @@ pub(crate) fn remedy_button(
     let target = move || remedy.read().as_ref().and_then(|remedy| remedy.target.clone());
     let target_path = move || target().map(|target| target.path);
     let (lock, path) = (lock.clone(), lock.clone());
-    let review = move |reviews: Reviews, cluster: &str| {
+    let review = move |reviews: Reviews| {
         let Some(target) = untrack(target) else { return };
-        match (kind, member.get_untracked()) {
-            (RemedyKind::Revoke, Some(member)) => reviews.revoke(cluster, &lock, &member),
-            (RemedyKind::Release, Some(member)) => reviews.release(cluster, &lock, &member),
-            (RemedyKind::Cure, member) => reviews.cure(cluster, &lock, &target, member.as_ref()),
-            (RemedyKind::Revoke | RemedyKind::Release | RemedyKind::Stop, _) => {}
-        }
+        let seen = member.get_untracked().as_ref().map(member_identity);
+        let action = match (kind, &seen) {
+            (RemedyKind::Revoke, Some(seen)) => Action::Revoke(seen.target()),
+            (RemedyKind::Release, Some(seen)) => Action::Release(seen.target()),
+            (RemedyKind::Cure, _) => Action::Cure(target),
+            (RemedyKind::Revoke | RemedyKind::Release | RemedyKind::Stop, _) => return,
+        };
+        reviews.start(lock.clone(), action, seen);
     };
     Some(action_button(button, move || Some(path.clone()), target_path, disabled_reason, review))
 }
@@ -254,9 +243,9 @@ pub(crate) fn evict_button(session: SessionId, holds: Memo<Vec<LockMembership>>)
         holds.iter().map(|membership| &membership.lock).min_by_key(|lock| lock.as_str()).cloned()
     };
     let disabled_reason = move || lock().is_none().then(|| "This session holds no locks.".to_owned());
-    action_button(EVICT, lock, lock, disabled_reason, move |reviews, cluster| {
+    action_button(EVICT, lock, lock, disabled_reason, move |reviews| {
         if let Some(lock) = untrack(lock) {
-            reviews.evict(cluster, &lock, session);
+            reviews.start(lock, Action::Evict(SessionTarget { session }), None);
         }
     })
 }

@@ -2,7 +2,7 @@
 
 mod approval;
 mod plan_view;
-mod stage;
+mod target;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
@@ -14,20 +14,18 @@ use zooscope_protocol::{Action, Outcome, RefusalCode};
 use crate::browser::{after_dialog_closes, focus_without_scrolling};
 use crate::components::review::approval::{approval_status, matching_approval};
 use crate::components::review::plan_view::{details, holds_now, summary};
-use crate::components::review::stage::{Stage, execute, replan_on_change, request_plan, successor};
+use crate::components::review::target::{replan_on_change, successor};
 use crate::components::{
     ConfirmFields, ConfirmForm, button, confirm_form, dynamic, modal, problem_banner, result_panel,
     sheet_head, skeleton, step_up_banner,
 };
 use crate::format::Level;
-use crate::state::{BulkJobs, BulkReview, ClusterState, CurrentUser, Review, Reviews, Toasts};
+use crate::state::{BulkJobs, BulkReview, ClusterState, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
 
 pub(crate) fn review_dialog(review: Review) -> AnyView {
     let reviews = expect_context::<Reviews>();
-    let toasts = expect_context::<Toasts>();
     let cluster = expect_context::<ClusterState>();
-    let user = expect_context::<CurrentUser>();
     let bulk_jobs = expect_context::<BulkJobs>();
     let stage = RwSignal::new(Stage::Planning);
     let fields = ConfirmFields::default();
@@ -62,10 +60,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         match stage.get_untracked() {
             Stage::Changed(_, Ok(new)) => stage.set(Stage::Ready(new)),
             // The new holder needs a new review.
-            Stage::Gone(_) => review.with_value(|review| match successor(target, review) {
-                Some(holder) => reviews.release(&review.cluster, &review.subject, &holder),
-                None => close(),
-            }),
+            Stage::Gone(_) => reviews.open.set(successor(target, review.get_value())),
             Stage::Changed(_, Err(_)) | Stage::Refused(_) => {
                 stage.set(Stage::Planning);
                 plan();
@@ -77,7 +72,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let alternative = move || match review.get_value() {
         Review { cluster, subject, action: Action::GiveBack(action), seen } => {
             let action = Action::GiveBack(GiveBack { force: true, ..action });
-            reviews.open_review(&cluster, &subject, action, seen);
+            reviews.open.set(Some(Review { cluster, subject, action, seen }));
         }
         Review { cluster, action: Action::DeleteTree(tree), .. } => {
             close();
@@ -90,16 +85,10 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let undo = move |audit_id: String| {
         let Review { cluster, subject, .. } = review.get_value();
         close();
-        let restore = Action::Restore(Restore { audit_id });
-        after_dialog_closes(move || reviews.open_review(&cluster, &subject, restore, None));
+        let restore = Review { cluster, subject, action: Action::Restore(Restore { audit_id }), seen: None };
+        after_dialog_closes(move || reviews.open.set(Some(restore)));
     };
-    let send = move || {
-        let Some(plan) = stage.read_untracked().plan().cloned() else { return };
-        let sent_before = matches!(*stage.read_untracked(), Stage::ResultUnknown(..));
-        let request = fields.request(key.get_value());
-        stage.set(Stage::Working(plan.clone()));
-        spawn_local(execute((reviews, toasts, user), stage, review, (plan, sent_before), request));
-    };
+    let send = move || reviews.execute(review.get_value(), stage, fields.request(key.get_value()));
 
     let shown_plan = Memo::new(move |_| match &*stage.read() {
         Stage::Changed(_, Ok(new)) => Some(new.clone()),

@@ -106,9 +106,8 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     let snapshot = action.snapshots.iter().find(|snapshot| snapshot.stat.owner().is_none())?;
     let (reviews, router) = (expect_context::<Reviews>(), expect_context::<Router>());
     let cluster = expect_context::<ClusterState>();
-    let (cluster_name, path) = (entry.cluster.clone(), snapshot.path.clone());
+    let (entry_cluster, path) = (entry.cluster.clone(), snapshot.path.clone());
     let (subject, audit_id) = (path.parent().unwrap_or_else(ZnodePath::root), entry.audit_id.clone());
-    let entry_cluster = cluster_name.clone();
     let disabled_reason = move || {
         if router.cluster() != entry_cluster {
             return Some(format!(
@@ -119,7 +118,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
     };
     let press = move || {
         let action = Action::Restore(Restore { audit_id: audit_id.clone() });
-        reviews.open_review(&cluster_name, &subject, action, None);
+        reviews.start(subject.clone(), action, None);
     };
     let button = guarded_button("restore-button", "Restore…", disabled_reason, press);
     Some(view! { <span title="Create the deleted znodes again, with the same data and ACL">{button}</span> })

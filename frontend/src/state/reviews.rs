@@ -1,13 +1,19 @@
-//! Actions that are being reviewed or executed.
+//! Actions from their first plan to their result.
 
 use std::collections::HashMap;
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{ExpectedZnode, SessionTarget};
-use zooscope_protocol::api::ApprovalBody;
-use zooscope_protocol::{Action, Item, Member, Node, Plan, RevisionId, SessionId, Target, ZnodePath};
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
+use zooscope_protocol::api::{ApprovalBody, ExecuteRequest, PlanBody, Problem};
+use zooscope_protocol::{Action, Item, Member, Node, Outcome, Plan, RefusalCode, RevisionId, ZnodePath};
 
-use crate::state::Stream;
+use crate::api::{ApiError, ExecuteResponse};
+use crate::browser::after_dialog_closes;
+use crate::format::Level;
+use crate::router::Router;
+use crate::state::{CurrentUser, Stream, Toasts};
+use crate::{api, text};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Review {
@@ -52,6 +58,67 @@ impl Review {
     }
 }
 
+#[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "only the open dialog has one")]
+pub(crate) enum Stage {
+    Planning,
+    Ready(PlanBody),
+    /// The current plan differs from the one the user has read.
+    Changed(PlanBody, Result<PlanBody, ApiError>),
+    /// The target was deleted.
+    Gone(PlanBody),
+    Refused(ApiError),
+    Working(PlanBody),
+    Finished(ExecutionResult),
+    /// The response was lost.
+    ResultUnknown(PlanBody, ApiError),
+    /// Refused because of the input or the user, not because of the plan.
+    NotExecuted(PlanBody, ApiError),
+    /// Executed after a successful step-up.
+    StepUpRequired(PlanBody),
+}
+
+impl Stage {
+    pub(crate) fn plan(&self) -> Option<&PlanBody> {
+        match self {
+            Self::Ready(plan)
+            | Self::Working(plan)
+            | Self::Changed(plan, _)
+            | Self::Gone(plan)
+            | Self::ResultUnknown(plan, _)
+            | Self::NotExecuted(plan, _)
+            | Self::StepUpRequired(plan) => Some(plan),
+            Self::Planning | Self::Refused(_) | Self::Finished(_) => None,
+        }
+    }
+}
+
+pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Review>) {
+    let Some(Review { cluster, action, .. }) = review.try_get_value() else { return };
+    let response = api::plan(&cluster, &action).await;
+    // The dialog may be closed or in another state now.
+    let _ = stage.try_update(|stage| {
+        let next = match (&*stage, response) {
+            (Stage::Planning, Ok(plan)) => Stage::Ready(plan),
+            (Stage::Planning, Err(error)) => Stage::Refused(error),
+            (Stage::Ready(shown) | Stage::Changed(shown, _), Ok(plan))
+                if shown.plan.digest == plan.plan.digest =>
+            {
+                Stage::Ready(plan)
+            }
+            // Connection problems say nothing about the plan.
+            (Stage::Ready(_) | Stage::Changed(..), Err(error)) if error.is_connection_problem() => return,
+            (Stage::Ready(shown) | Stage::Changed(shown, _), response) => {
+                Stage::Changed(shown.clone(), response)
+            }
+            _ => return,
+        };
+        if *stage != next {
+            *stage = next;
+        }
+    });
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     Sent,
@@ -62,98 +129,142 @@ enum Progress {
 #[derive(Clone, Copy)]
 pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
-    progress: RwSignal<HashMap<(String, String), Progress>>,
+    /// By cluster and target.
+    progress: RwSignal<HashMap<(String, ZnodePath), Progress>>,
+    router: Router,
+    toasts: Toasts,
+    user: CurrentUser,
 }
 
 impl Reviews {
-    pub(crate) fn new(stream: Stream) -> Self {
-        let reviews = Self { open: RwSignal::new(None), progress: RwSignal::new(HashMap::new()) };
+    pub(crate) fn new(stream: Stream, router: Router, toasts: Toasts, user: CurrentUser) -> Self {
+        let reviews = Self { open: RwSignal::new(None), progress: RwSignal::default(), router, toasts, user };
         // Clear the progress when the mirror shows the change.
         Effect::new(move || {
             let is_visible = |cluster: &str, progress: &Progress| match progress {
                 Progress::WaitingForMirror(revision) => stream.revision(cluster) >= *revision,
                 Progress::Sent => false,
             };
-            let has_visible = reviews
-                .progress
-                .with(|all| all.iter().any(|((cluster, _), progress)| is_visible(cluster, progress)));
-            if has_visible {
-                reviews
-                    .progress
-                    .update(|all| all.retain(|(cluster, _), progress| !is_visible(cluster, progress)));
+            let all = reviews.progress;
+            if all.read().iter().any(|((cluster, _), progress)| is_visible(cluster, progress)) {
+                all.write().retain(|(cluster, _), progress| !is_visible(cluster, progress));
             }
         });
         reviews
     }
 
-    pub(crate) fn open_review(
-        self,
-        cluster: &str,
-        subject: &ZnodePath,
-        action: Action,
-        seen: Option<ExpectedZnode>,
-    ) {
-        let (cluster, subject) = (cluster.to_owned(), subject.clone());
-        self.open.set(Some(Review { cluster, action, subject, seen }));
+    /// Opens the review dialog for an action on the current cluster.
+    pub(crate) fn start(self, subject: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
+        let Some(route) = self.router.route_untracked() else { return };
+        self.open.set(Some(Review { cluster: route.cluster, action, subject, seen }));
     }
 
-    pub(crate) fn release(self, cluster: &str, lock: &ZnodePath, holder: &Member) {
-        let seen = member_identity(holder);
-        self.open_review(cluster, lock, Action::Release(seen.target()), Some(seen));
-    }
-
-    pub(crate) fn revoke(self, cluster: &str, lock: &ZnodePath, holder: &Member) {
-        let seen = member_identity(holder);
-        self.open_review(cluster, lock, Action::Revoke(seen.target()), Some(seen));
-    }
-
-    pub(crate) fn evict(self, cluster: &str, lock: &ZnodePath, session: SessionId) {
-        self.open_review(cluster, lock, Action::Evict(SessionTarget { session }), None);
-    }
-
-    pub(crate) fn cure(self, cluster: &str, lock: &ZnodePath, target: &Target, seen: Option<&Member>) {
-        self.open_review(cluster, lock, Action::Cure(target.clone()), seen.map(member_identity));
+    /// The same from a dialog that is closing.
+    pub(crate) fn start_next(self, subject: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
+        let Some(route) = self.router.route_untracked() else { return };
+        let review = Review { cluster: route.cluster, action, subject, seen };
+        after_dialog_closes(move || self.open.set(Some(review)));
     }
 
     pub(crate) fn resume(self, request: &ApprovalBody) {
         let plan = &request.plan;
         let target = plan.action.path();
         let seen = plan.identities.iter().find(|identity| Some(&identity.path) == target);
-        let seen = match plan.action.target() {
-            Some(_) => seen.or(plan.identities.first()).cloned(),
-            None => None,
+        let seen = plan.action.target().and(seen.or(plan.identities.first())).cloned();
+        let (cluster, subject) = (request.cluster.clone(), plan.subject.clone());
+        self.open.set(Some(Review { cluster, subject, action: plan.action.clone(), seen }));
+    }
+
+    /// Executes the plan of `stage`. Shows the result in a toast if the dialog was closed.
+    pub(crate) fn execute(self, review: Review, stage: RwSignal<Stage>, request: ExecuteRequest) {
+        let Some(plan) = stage.read_untracked().plan().cloned() else { return };
+        let is_retry = matches!(*stage.read_untracked(), Stage::ResultUnknown(..));
+        stage.set(Stage::Working(plan.clone()));
+        let key = (review.cluster.clone(), review.target_path().clone());
+        self.progress.write().insert(key.clone(), Progress::Sent);
+        spawn_local(async move {
+            let next = match api::execute(&review.cluster, &plan.plan.digest, &request).await {
+                Ok(ExecuteResponse::AwaitsApproval(approval)) => {
+                    self.user.update_approval(*approval);
+                    Stage::Ready(plan)
+                }
+                Ok(ExecuteResponse::Executed(result)) => Stage::Finished(result),
+                Err(ApiError::Problem(problem)) => stage_after_problem(plan, problem, is_retry),
+                Err(error) => Stage::ResultUnknown(plan, error),
+            };
+            if let Stage::Finished(ExecutionResult { outcome: Outcome::Done, revision, .. }) = next {
+                self.progress.write().insert(key, Progress::WaitingForMirror(revision));
+            } else {
+                self.progress.write().remove(&key);
+            }
+            if let Some(unseen) = stage.try_set(next) {
+                self.show_toast(&review, unseen);
+            }
+        });
+    }
+
+    fn show_toast(self, review: &Review, stage: Stage) {
+        let (action, target) = (review.action.name(), review.target_name());
+        let (unchanged, unknown) = ("Nothing was changed", "Result unknown");
+        let (title, body) = match stage {
+            Stage::Finished(ExecutionResult { outcome, refusal, .. }) => match outcome {
+                Outcome::Done => {
+                    return self.toasts.show_message(Level::Ok, text::result_message(action, &target));
+                }
+                Outcome::Refused => (unchanged, refusal.map(|refusal| refusal.detail).unwrap_or_default()),
+                Outcome::Unknown => (unknown, text::OUTCOME_UNKNOWN_BODY.to_owned()),
+            },
+            Stage::ResultUnknown(_, error) => (unknown, error.message()),
+            Stage::NotExecuted(_, error) | Stage::Changed(_, Err(error)) => (unchanged, error.message()),
+            Stage::Changed(..) => (unchanged, text::CHANGED_BODY.to_owned()),
+            Stage::StepUpRequired(_) => {
+                (unchanged, "Confirm your identity to execute the action.".to_owned())
+            }
+            _ => return,
         };
-        self.open_review(&request.cluster, &plan.subject, plan.action.clone(), seen);
+        self.toasts.show_message(Level::Warn, format!("{action} {target}: {title}. {body}"));
     }
 
-    pub(crate) fn mark_sent(self, review: &Review) {
-        self.set_progress(review, Progress::Sent);
-    }
-
-    pub(crate) fn mark_done(self, review: &Review, revision: RevisionId) {
-        self.set_progress(review, Progress::WaitingForMirror(revision));
-    }
-
-    fn set_progress(self, review: &Review, progress: Progress) {
-        self.progress.update(|all| {
-            all.insert(progress_key(review), progress);
-        });
-    }
-
-    pub(crate) fn clear_progress(self, review: &Review) {
-        self.progress.update(|all| {
-            all.remove(&progress_key(review));
-        });
-    }
-
-    pub(crate) fn is_in_progress(self, cluster: &str, path: &ZnodePath) -> bool {
-        self.progress
-            .with(|all| !all.is_empty() && all.contains_key(&(cluster.to_owned(), path.as_str().to_owned())))
+    pub(crate) fn is_in_progress(self, target: ZnodePath) -> bool {
+        self.progress.with(|all| !all.is_empty() && all.contains_key(&(self.router.cluster(), target)))
     }
 }
 
-fn progress_key(review: &Review) -> (String, String) {
-    (review.cluster.clone(), review.target_path().as_str().to_owned())
+/// `is_retry` is set if an earlier response was lost.
+fn stage_after_problem(plan: PlanBody, mut problem: Box<Problem>, is_retry: bool) -> Stage {
+    match (problem.code, problem.plan.clone()) {
+        (RefusalCode::PlanChanged, Some(new)) => {
+            let requirements = plan.requirements.clone();
+            Stage::Changed(plan, Ok(PlanBody { plan: *new, requirements }))
+        }
+        (RefusalCode::StepUp, _) => Stage::StepUpRequired(plan),
+        // The first request is still running. Only its idempotency key is safe to use.
+        (RefusalCode::Running, _) => Stage::ResultUnknown(plan, ApiError::Problem(problem)),
+        // The console was restarted and does not know the plan or its result.
+        (RefusalCode::UnknownPlan, _) if is_retry => {
+            problem.detail = text::CONSOLE_RESTARTED.to_owned();
+            Stage::ResultUnknown(plan, ApiError::Problem(problem))
+        }
+        (code, _) if is_input_problem(code) => Stage::NotExecuted(plan, ApiError::Problem(problem)),
+        _ => Stage::Changed(plan, Err(ApiError::Problem(problem))),
+    }
+}
+
+/// Whether the request was refused because of its input or user.
+fn is_input_problem(code: RefusalCode) -> bool {
+    matches!(
+        code,
+        RefusalCode::Forbidden
+            | RefusalCode::NoTicket
+            | RefusalCode::NoReason
+            | RefusalCode::NotConfirmed
+            | RefusalCode::Rejected
+            | RefusalCode::Frozen
+            | RefusalCode::ReadOnly
+            | RefusalCode::TooMany
+            | RefusalCode::Busy
+            | RefusalCode::NoAudit
+    )
 }
 
 pub(crate) fn member_identity(member: &Member) -> ExpectedZnode {

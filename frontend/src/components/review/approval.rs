@@ -3,11 +3,10 @@
 use leptos::prelude::*;
 use zooscope_protocol::api::{ApprovalBody, ApprovalState};
 
-use crate::components::review::stage::Stage;
 use crate::components::{ConfirmFields, CopyButton, countdown, level_class, level_mark, prose};
 use crate::format::Level;
 use crate::router::{Page, Route};
-use crate::state::{CurrentUser, Review};
+use crate::state::{CurrentUser, Review, Stage};
 use crate::text;
 
 /// Finds the request for the current plan, reason and ticket. Without input, it fills in those of an existing

@@ -6,13 +6,12 @@ use zooscope_protocol::api::PlanBody;
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Lock, Member, Plan, PlanMessage};
 
-use crate::components::review::stage::Stage;
 use crate::components::{
     CopyButton, Icon, dynamic, elapsed, excluded_znodes, icon, identity_table, latest, level_mark, prose,
     sentences, sheet_part, steps_and_checks, warning_list, znode_table,
 };
 use crate::format::{Level, escape_invisible, member_name};
-use crate::state::{Review, ViewHandle};
+use crate::state::{Review, Stage, ViewHandle};
 use crate::text;
 
 /// Effects for experts. They are shown with the technical details.

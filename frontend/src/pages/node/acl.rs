@@ -43,7 +43,7 @@ pub(super) fn acl_section(fetched: RwSignal<Option<Result<Node, ApiError>>>) -> 
     let current = move || fetched.with(|fetched| OpenedAcl::of(fetched.as_ref()?.as_ref().ok()?));
     let path = move || Some(current()?.znode.path);
     let unknown = move || current().is_none().then(|| text::ACL_UNKNOWN.to_owned());
-    let edit = action_button(EDIT_ACL, path, path, unknown, move |_, _| opened.set(untrack(current)));
+    let edit = action_button(EDIT_ACL, path, path, unknown, move |_| opened.set(untrack(current)));
     let form = move || opened.get().map(|acl| untrack(|| acl_form(acl, move || opened.set(None))));
     section("Access", edit, view! { {dynamic(entries)} {dynamic(form)} })
 }
@@ -166,16 +166,15 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         let (Ok(acl), Some(route)) = (untrack(acl), router.route_untracked()) else { return };
         let (znode, target, includes_tree) = (znode.clone(), znode.target(), includes_tree.get_untracked());
         close();
-        after_dialog_closes(move || {
-            if includes_tree {
-                let action = BulkAction::SetAcl { acl_version: version, acl };
-                let request = BulkRequest { action, select: Selection::Tree(SelectedTree { tree: target }) };
-                bulk_jobs.review(BulkReview { cluster: route.cluster, queue: znode.path, request });
-            } else {
-                let action = Action::SetAcl(SetAcl { target, acl_version: version, acl });
-                reviews.open_review(&route.cluster, &znode.path, action, Some(znode.clone()));
-            }
-        });
+        if includes_tree {
+            let action = BulkAction::SetAcl { acl_version: version, acl };
+            let request = BulkRequest { action, select: Selection::Tree(SelectedTree { tree: target }) };
+            let review = BulkReview { cluster: route.cluster, queue: znode.path, request };
+            after_dialog_closes(move || bulk_jobs.review(review));
+        } else {
+            let action = Action::SetAcl(SetAcl { target, acl_version: version, acl });
+            reviews.start_next(znode.path.clone(), action, Some(znode));
+        }
     };
     let content = view! {
         <form class="card sheet-form plain" on:submit=submit>

@@ -144,15 +144,11 @@ impl Editor {
 
     fn review(self, reviews: Reviews) {
         let (current, result) = (self.current.read_untracked(), self.result.read_untracked());
-        let (Some(route), Some(node), Ok(data)) =
-            (self.router.route_untracked(), current.as_ref(), result.as_ref())
-        else {
-            return;
-        };
+        let (Some(node), Ok(data)) = (current.as_ref(), result.as_ref()) else { return };
         self.reviewed.set(Some(data.clone()));
         let seen = node_identity(node);
         let action = Action::SetData(SetData { target: seen.target(), data: Bytes(data.clone()) });
-        reviews.open_review(&route.cluster, &node.path, action, Some(seen));
+        reviews.start(node.path.clone(), action, Some(seen));
     }
 }
 
@@ -177,7 +173,7 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
         let is_large = usize::try_from(node.stat.data_length).is_ok_and(|length| length > SetData::MAX_DATA);
         is_large.then(|| text::TOO_LARGE_TO_EDIT.to_owned())
     };
-    action_button(EDIT, path, path, disabled_reason, move |_, _| {
+    action_button(EDIT, path, path, disabled_reason, move |_| {
         load_rest.run(());
         editor.is_open.set(true);
     })

@@ -144,11 +144,10 @@ fn comparable_data(before: &ZnodeValue, after: &ZnodeValue) -> [Vec<u8>; 2] {
 fn restore_button(node: &Node, value: &ZnodeValue) -> impl IntoView + use<> {
     let seen = node_identity(node);
     let (path, data, complete) = (node.path.clone(), value.data.clone(), value.complete);
-    let subject = path.clone();
     let znode = move || Some(path.clone());
     let disabled_reason = move || (!complete).then(|| text::INCOMPLETE_VALUE.to_owned());
-    action_button(RESTORE_VALUE, znode.clone(), znode, disabled_reason, move |reviews, cluster| {
+    action_button(RESTORE_VALUE, znode.clone(), znode, disabled_reason, move |reviews| {
         let action = Action::SetData(SetData { target: seen.target(), data: data.clone() });
-        reviews.open_review(cluster, &subject, action, Some(seen.clone()));
+        reviews.start(seen.path.clone(), action, Some(seen.clone()));
     })
 }

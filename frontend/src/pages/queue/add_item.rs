@@ -4,11 +4,9 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Action, Bytes, QueueKind};
 
-use crate::browser::after_dialog_closes;
 use crate::components::{dialog_head, dynamic, guarded_button, modal, segmented_control};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::parse_local_time;
-use crate::router::Router;
 use crate::state::Reviews;
 use crate::text;
 
@@ -29,7 +27,6 @@ pub(crate) fn put_dialog(context: QueueContext) -> impl IntoView {
 
 fn put_form(context: QueueContext) -> AnyView {
     let reviews = expect_context::<Reviews>();
-    let router = expect_context::<Router>();
     let close = move || context.put_dialog_open.set(false);
     let (data, base64) = (RwSignal::new(String::new()), RwSignal::new(false));
     let (priority, time, id) =
@@ -62,10 +59,9 @@ fn put_form(context: QueueContext) -> AnyView {
     let disabled_reason = Memo::new(move |_| put().err());
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        if let (Ok(put), Some(route)) = (untrack(put), router.route_untracked()) {
+        if let Ok(put) = untrack(put) {
             close();
-            let queue = put.queue.clone();
-            after_dialog_closes(move || reviews.open_review(&route.cluster, &queue, Action::Put(put), None));
+            reviews.start_next(put.queue.clone(), Action::Put(put), None);
         }
     };
     let field = |label: &'static str, kind: &'static str, testid: &'static str, value: RwSignal<String>| {

@@ -4,10 +4,8 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{DeadLetter, Due, GiveBack, QueueEnd, Requeue, ReturnPosition};
 use zooscope_protocol::{Action, Item, Target, Timestamp};
 
-use crate::browser::after_dialog_closes;
 use crate::components::{Icon, dialog_head, icon, menu_choice, modal, name_text};
 use crate::pages::queue::context::QueueContext;
-use crate::router::Router;
 use crate::state::{Reviews, item_identity};
 use crate::text;
 
@@ -101,7 +99,6 @@ fn item_choice(
     action: impl Fn(Target) -> Option<Action> + 'static,
 ) -> impl IntoView {
     let reviews = expect_context::<Reviews>();
-    let router = expect_context::<Router>();
     let disabled_reason = Memo::new(move |_| {
         context.action_disabled_reason(permission).or_else(|| {
             let item = item.read();
@@ -109,12 +106,10 @@ fn item_choice(
         })
     });
     let press = move || {
-        let (Some(route), Some(item)) = (router.route_untracked(), item.get_untracked()) else { return };
-        let seen = item_identity(&item);
+        let Some(seen) = item.get_untracked().as_ref().map(item_identity) else { return };
         let Some(action) = action(seen.target()) else { return };
-        let queue = context.path.get_value();
         context.menu_item.set(None);
-        after_dialog_closes(move || reviews.open_review(&route.cluster, &queue, action, Some(seen)));
+        reviews.start_next(context.path.get_value(), action, Some(seen));
     };
     menu_choice(testid, label, disabled_reason, press)
 }

@@ -6,15 +6,13 @@ use zooscope_protocol::action::{Create, CreateMode};
 use zooscope_protocol::{Action, Bytes, ZnodePath};
 
 use super::TreeDialogs;
-use crate::browser::after_dialog_closes;
 use crate::components::{dialog_head, dynamic, focus_field_on_mount, modal, segmented_control};
 use crate::format::parse_duration;
 use crate::lists::join_path;
-use crate::router::Router;
 use crate::state::Reviews;
 
 pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
-    let (router, reviews) = (expect_context::<Router>(), expect_context::<Reviews>());
+    let reviews = expect_context::<Reviews>();
     let close = move || dialogs.0.set(None);
     let (name, data) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let (mode, lifetime) = (RwSignal::new(CreateMode::Persistent), RwSignal::new("1h".to_owned()));
@@ -37,12 +35,9 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     let request = Memo::new(move |_| request());
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        if let (Ok(create), Some(route)) = (request.get_untracked(), router.route_untracked()) {
+        if let Ok(create) = request.get_untracked() {
             close();
-            let path = create.path.clone();
-            after_dialog_closes(move || {
-                reviews.open_review(&route.cluster, &path, Action::Create(create), None);
-            });
+            reviews.start_next(create.path.clone(), Action::Create(create), None);
         }
     };
     let field = NodeRef::<Input>::new();

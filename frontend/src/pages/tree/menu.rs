@@ -79,13 +79,9 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     };
     let review = move |action: fn(Target) -> Action| {
         move || {
-            let seen = node.read_untracked().as_ref().map(node_identity);
-            let (Some(route), Some(seen)) = (router.route_untracked(), seen) else { return };
+            let Some(seen) = node.read_untracked().as_ref().map(node_identity) else { return };
             close();
-            after_dialog_closes(move || {
-                let (subject, action) = (seen.path.clone(), action(seen.target()));
-                reviews.open_review(&route.cluster, &subject, action, Some(seen));
-            });
+            reviews.start_next(seen.path.clone(), action(seen.target()), Some(seen));
         }
     };
     let content = view! {

@@ -1,0 +1,104 @@
+//! Follows the target of a review, to keep its plan up to date.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use zooscope_protocol::view::{LockDetail, QueueDetail};
+use zooscope_protocol::{Action, Content, View};
+
+use crate::browser::{scoped_interval, throttled};
+use crate::components::change_count;
+use crate::state::{ClusterState, Review, Stage, ViewHandle, member_identity, use_view};
+
+/// Plans expire after two minutes.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Plans again when the lock or item changes, and before the plan expires.
+pub(crate) fn replan_on_change(
+    review: StoredValue<Review>,
+    stage: RwSignal<Stage>,
+    plan: impl Fn() + Copy + 'static,
+) -> ViewHandle {
+    let target = use_view(move || {
+        review.with_value(|review| {
+            let view = match &review.action {
+                Action::Release(_) | Action::Revoke(_) => View::Lock { path: review.subject.clone() },
+                Action::Evict(owner) => View::Session { session: owner.session },
+                _ => View::Node { path: review.target_path().clone() },
+            };
+            Some((review.cluster.clone(), view))
+        })
+    });
+    // Consumers may take an item without changing its znode.
+    let queue = use_view(move || {
+        review.with_value(|review| match review.action {
+            Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Cure(_) => None,
+            _ => {
+                let view = View::Queue { path: review.subject.clone(), start: 0, limit: 1 };
+                Some((review.cluster.clone(), view))
+            }
+        })
+    });
+    let in_flight = Memo::new(move |_| {
+        queue.read(|detail: &QueueDetail| detail.queue.as_ref().and_then(|queue| queue.in_flight)).flatten()
+    });
+    // Plan again after a connection loss.
+    let cluster = expect_context::<ClusterState>();
+    let is_connected = Memo::new(move |_| cluster.disabled_reason.with(Option::is_none));
+    let changes = change_count(move || {
+        target.with(|_| ());
+        in_flight.get();
+        is_connected.get();
+    });
+    let is_plan_shown = move || {
+        stage.try_with_untracked(|stage| matches!(stage, Stage::Ready(_) | Stage::Changed(..))) == Some(true)
+    };
+    let replan = move || {
+        if is_plan_shown() {
+            plan();
+        }
+    };
+    // Don't wait for a busy lock to become quiet.
+    let replan_soon = throttled(replan);
+    Effect::new(move || {
+        if changes.get() == 0 || !is_plan_shown() || !is_connected.get_untracked() {
+            return;
+        }
+        // The target is gone, so there is nothing to plan.
+        if review.with_value(|review| is_target_gone(target, review)) {
+            stage.update(|stage| {
+                if let Stage::Ready(plan) | Stage::Changed(plan, _) = stage {
+                    *stage = Stage::Gone(plan.clone());
+                }
+            });
+        } else {
+            replan_soon();
+        }
+    });
+    scoped_interval(replan, REFRESH_INTERVAL);
+    target
+}
+
+/// Whether the target was deleted or replaced. Items are not checked, because the server finds them under their new
+/// znode.
+fn is_target_gone(target: ViewHandle, review: &Review) -> bool {
+    if matches!(review.action, Action::Requeue(_) | Action::DeadLetter(_) | Action::Delete(_)) {
+        return false;
+    }
+    let Some(seen) = &review.seen else { return false };
+    untrack(|| {
+        target.with(|content| match content {
+            Some(Content::Lock(detail)) => !detail.holders.iter().any(|holder| holder.czxid == seen.czxid),
+            Some(Content::Node(node)) => node.as_ref().is_none_or(|node| node.stat.czxid != seen.czxid),
+            _ => false,
+        })
+    })
+}
+
+/// The review for releasing the next holder, if there is exactly one.
+pub(crate) fn successor(target: ViewHandle, review: Review) -> Option<Review> {
+    let holders = untrack(|| target.read(|detail: &LockDetail| detail.holders.clone()))?;
+    let ([holder], Action::Release(_)) = (holders.as_slice(), &review.action) else { return None };
+    let seen = member_identity(holder);
+    Some(Review { action: Action::Release(seen.target()), seen: Some(seen), ..review })
+}
