@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
 
-use crate::components::{CopyButton, dialog_head, dynamic, modal};
+use crate::components::{CopyButton, card_dialog, dynamic};
 use crate::state::CurrentUser;
 
 #[component]
@@ -49,14 +49,11 @@ password = "HASH"
 "#
     );
     let content = view! {
-        <div class="card sheet-form plain">
-            {dialog_head(view! { <h2>"Enable actions"</h2> }, close)}
-            <p class="soft">"To release locks and move items, the console needs a user and a TLS certificate."</p>
-            <p>"1. Run " <code>"zooscope hash-password"</code> " to get the HASH."</p>
-            <p>"2. Save these lines in a file with mode 600. " <CopyButton value=config.clone() what="configuration"/></p>
-            <pre class="config-lines" data-testid="config-lines">{config}</pre>
-            <p>"3. Restart the console with " <code>"--config FILE"</code> "."</p>
-        </div>
+        <p class="soft">"To release locks and move items, the console needs a user and a TLS certificate."</p>
+        <p>"1. Run " <code>"zooscope hash-password"</code> " to get the HASH."</p>
+        <p>"2. Save these lines in a file with mode 600. " <CopyButton value=config.clone() what="configuration"/></p>
+        <pre class="config-lines" data-testid="config-lines">{config}</pre>
+        <p>"3. Restart the console with " <code>"--config FILE"</code> "."</p>
     };
-    modal("ask", "Enable actions", "enable-actions-dialog", close, content)
+    card_dialog("Enable actions", "enable-actions-dialog", close, content)
 }

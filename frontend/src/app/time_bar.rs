@@ -8,8 +8,8 @@ use zooscope_protocol::history::Incident;
 
 use crate::browser::scoped_timeout;
 use crate::components::{
-    Icon, dynamic, icon, latest, level_mark, level_of, local_and_utc, option_control, short_time, time_axis,
-    time_chart,
+    Icon, dynamic, icon_button, latest, level_mark, level_of, local_and_utc, option_control, short_time,
+    time_axis, time_chart,
 };
 use crate::router::{Page, Router, SPAN};
 use crate::state::{CHART_SPANS, History, Stream, utc_offset_minutes};
@@ -75,20 +75,6 @@ fn time_bar() -> AnyView {
     let shown = latest(move || dragged.get().or_else(|| clock.moment.get()));
     let at = move || shown.get().unwrap_or_default();
     let day = move || text::day_and_age(at(), clock.present(), utc_offset_minutes(at()));
-    let step = move |label: &'static str, testid: &'static str, symbol: Icon, forward: bool| {
-        view! {
-            <button
-                type="button"
-                class="icon-button"
-                title=label
-                aria-label=label
-                data-testid=testid
-                on:click=move |_| history.step(forward)
-            >
-                {icon(symbol)}
-            </button>
-        }
-    };
     view! {
         <section class="time-bar" aria-label="Time" data-testid="time-bar">
             <div class="shown-moment">
@@ -96,8 +82,8 @@ fn time_bar() -> AnyView {
                 <span class="soft num">{day}</span>
             </div>
             <div class="time-steps">
-                {step("Previous change (press [)", "previous-change", Icon::PREVIOUS, false)}
-                {step("Next change (press ])", "next-change", Icon::NEXT, true)}
+                {icon_button("Previous change (press [)", Icon::PREVIOUS, Some("previous-change"), move || history.step(false))}
+                {icon_button("Next change (press ])", Icon::NEXT, Some("next-change"), move || history.step(true))}
             </div>
             {scrubber(history, dragged, shown)}
             <div class="time-tools">{option_control("Time axis", SPAN, &CHART_SPANS)} {live_button()}</div>

@@ -8,7 +8,7 @@ use zooscope_protocol::api::{SignInSession, UserBody};
 use crate::api::ApiError;
 use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
 use crate::browser::{is_inside, set_focus};
-use crate::components::{Icon, dialog_head, dynamic, error_message, icon, modal, skeleton, step_up_form};
+use crate::components::{Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form};
 use crate::format::{Level, browser_name, format_duration};
 use crate::router::{Page, Router};
 use crate::state::{CurrentUser, Toasts, sign_out};
@@ -167,13 +167,10 @@ fn menu_panel(
 fn step_up_dialog(step_up_open: RwSignal<bool>) -> AnyView {
     let close = move || step_up_open.set(false);
     let content = view! {
-        <div class="card sheet-form plain">
-            {dialog_head(view! { <h2>"Confirm your identity"</h2> }, close)}
-            <p class="soft">{text::STEP_UP_BODY}</p>
-            {step_up_form(close)}
-        </div>
+        <p class="soft">{text::STEP_UP_BODY}</p>
+        {step_up_form(close)}
     };
-    modal("ask", "Confirm your identity", "prove-dialog", close, content)
+    card_dialog("Confirm your identity", "prove-dialog", close, content)
 }
 
 #[derive(Clone, Copy)]
@@ -204,14 +201,11 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
         has_others.then(|| view! { <div class="sheet-actions">{end_button(None, user_sessions)}</div> })
     };
     let content = view! {
-        <div class="card sheet-form plain">
-            {dialog_head(view! { <h2>"Your sessions"</h2> }, close)}
-            <p class="soft">{text::SIGN_INS_BODY}</p>
-            {dynamic(list)}
-            {dynamic(others)}
-        </div>
+        <p class="soft">{text::SIGN_INS_BODY}</p>
+        {dynamic(list)}
+        {dynamic(others)}
     };
-    modal("ask", "Your sessions", "sign-ins-dialog", close, content)
+    card_dialog("Your sessions", "sign-ins-dialog", close, content)
 }
 
 impl UserSessions {

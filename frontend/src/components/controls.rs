@@ -92,6 +92,20 @@ pub(crate) fn button(testid: impl Into<String>, label: &'static str, press: impl
     .into_any()
 }
 
+pub(crate) fn icon_button(
+    label: &'static str,
+    symbol: Icon,
+    testid: Option<&'static str>,
+    press: impl Fn() + 'static,
+) -> AnyView {
+    view! {
+        <button type="button" class="icon-button" aria-label=label title=label data-testid=testid on:click=move |_| press()>
+            {icon(symbol)}
+        </button>
+    }
+    .into_any()
+}
+
 /// The number of rows that are not shown. If they are loaded, it is a button that shows all.
 pub(crate) fn show_more(rest: usize, all: RwSignal<bool>, is_loaded: bool) -> AnyView {
     let label = text::more(rest);

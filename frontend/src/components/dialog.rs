@@ -4,13 +4,15 @@ use leptos::html::{Dialog as DialogElement, Input};
 use leptos::prelude::*;
 
 use crate::browser::{find_element, focus_without_scrolling, open_dialog, set_focus};
-use crate::components::{EnvironmentLabel, Icon, icon, keyed_rows, level_class, level_mark, path_text};
+use crate::components::{
+    EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark, path_text,
+};
 use crate::state::Toasts;
 
 pub(crate) fn modal(
     class: &'static str,
     label: &'static str,
-    testid: &'static str,
+    testid: &str,
     close: impl Fn() + Copy + 'static,
     content: impl IntoView + 'static,
 ) -> AnyView {
@@ -47,7 +49,7 @@ pub(crate) fn modal(
         <dialog
             class=class
             aria-label=label
-            data-testid=testid
+            data-testid=testid.to_owned()
             node_ref=dialog
             on:cancel=move |event: web_sys::Event| {
                 event.prevent_default();
@@ -59,6 +61,50 @@ pub(crate) fn modal(
         </dialog>
     }
     .into_any()
+}
+
+/// A small dialog with a title.
+pub(crate) fn card_dialog(
+    title: &'static str,
+    testid: &'static str,
+    close: impl Fn() + Copy + 'static,
+    content: impl IntoView + 'static,
+) -> AnyView {
+    let head = dialog_head(view! { <h2>{title}</h2> }, close);
+    modal("ask", title, testid, close, view! { <div class="card sheet-form plain">{head} {content}</div> })
+}
+
+/// Asks for the input of an action on `path`, and passes it to `review` on submit. `name` is the prefix of the test IDs.
+pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
+    title: &'static str,
+    name: &str,
+    path: String,
+    input: Memo<Result<T, String>>,
+    review: impl Fn(T) + 'static,
+    close: impl Fn() + Copy + 'static,
+    fields: impl IntoView + 'static,
+) -> AnyView {
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if let Ok(input) = input.get_untracked() {
+            close();
+            review(input);
+        }
+    };
+    let error = Memo::new(move |_| input.get().err());
+    let content = view! {
+        <form class="card sheet-form plain" on:submit=submit>
+            {dialog_head(view! { <h2>{title}</h2> <p class="mono soft">{path}</p> }, close)}
+            {fields}
+            <div class="sheet-actions">
+                <button type="submit" class="button solid" data-testid=format!("{name}-review") prop:disabled=move || error.read().is_some()>
+                    "Review…"
+                </button>
+                <span class="soft" aria-live="polite">{dynamic(move || error.get())}</span>
+            </div>
+        </form>
+    };
+    modal("ask", title, &format!("{name}-dialog"), close, content)
 }
 
 /// A part of a plan or its result.
@@ -73,26 +119,8 @@ pub(crate) fn sheet_head(title: &'static str, path: &str, close: impl Fn() + 'st
 }
 
 pub(crate) fn dialog_head(title: impl IntoView + 'static, close: impl Fn() + 'static) -> AnyView {
-    drawn_head(title.into_any(), Box::new(close))
-}
-
-/// Not generic, to keep the program small.
-fn drawn_head(title: AnyView, close: Box<dyn Fn()>) -> AnyView {
-    view! {
-        <div class="sheet-head">
-            <div>{title}</div>
-            <button
-                type="button"
-                class="icon-button"
-                aria-label="Close"
-                title="Close"
-                on:click=move |_| close()
-            >
-                {icon(Icon::CLOSE)}
-            </button>
-        </div>
-    }
-    .into_any()
+    let close = icon_button("Close", Icon::CLOSE, None, close);
+    view! { <div class="sheet-head"><div>{title.into_any()}</div> {close}</div> }.into_any()
 }
 
 /// Not on touch screens, where the keyboard would cover the text.

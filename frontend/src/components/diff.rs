@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use leptos::prelude::*;
 
-use crate::components::dynamic;
+use crate::components::{dynamic, footnote};
 use crate::format::{DiffKind, DiffLine, diff_lines, format_size};
 use crate::text;
 
@@ -46,8 +46,7 @@ pub(crate) fn data_diff(before: &[u8], after: &[u8]) -> AnyView {
         (Ok(before), Ok(after)) => diff_view(before.to_owned(), after.to_owned()).into_any(),
         _ => {
             let [before, after] = [before, after].map(|data| format_size(data.len() as u64));
-            view! { <p class="quiet footnote">{format!("Binary data: {before} before, {after} after.")}</p> }
-                .into_any()
+            footnote(format!("Binary data: {before} before, {after} after."))
         }
     }
 }
@@ -68,7 +67,7 @@ pub(crate) fn diff_view(before: String, after: String) -> impl IntoView {
     let parts = parts.iter().enumerate().map(part).collect_view();
     view! {
         <div class="diff mono" role="group" aria-label="Changes" tabindex="0" data-testid="diff">{parts}</div>
-        {line_end_note(&before, &after).map(|note| view! { <p class="quiet footnote">{note}</p> })}
+        {line_end_note(&before, &after).map(footnote)}
     }
     .into_any()
 }

@@ -44,6 +44,10 @@ pub(crate) fn nothing_detected(icon: Icon, title: &'static str, body: &'static s
     empty_state_with(icon, title, body, link)
 }
 
+pub(crate) fn footnote(text: impl Into<String>) -> AnyView {
+    view! { <p class="quiet footnote">{text.into()}</p> }.into_any()
+}
+
 pub(crate) fn skeleton(rows: usize) -> AnyView {
     let row = |index: usize| {
         let class = ["bone wide", "bone", "bone narrow"][index % 3];
@@ -78,19 +82,19 @@ pub(crate) fn loading_state_of(
     rows: usize,
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    view! {
-        {dynamic(move || {
-            if let Some(error) = refusal() {
-                return error_state("This view is not available", error);
+    dynamic(move || {
+        if let Some(error) = refusal() {
+            return error_state("This view is not available", error);
+        }
+        match cluster.status.get() {
+            ConnectionStatus::Failed(error) => error_state("Cannot connect to this cluster", error),
+            ConnectionStatus::Scanning(read, expected) => scan_progress(read, expected),
+            ConnectionStatus::ConnectingToZooKeeper => {
+                empty_state(Icon::SEARCH, "Connecting to ZooKeeper", text::CONNECTING_BODY)
             }
-            match cluster.status.get() {
-                ConnectionStatus::Failed(error) => error_state("Cannot connect to this cluster", error),
-                ConnectionStatus::Scanning(read, expected) => scan_progress(read, expected),
-                ConnectionStatus::ConnectingToZooKeeper => empty_state(Icon::SEARCH, "Connecting to ZooKeeper", text::CONNECTING_BODY),
-                _ => skeleton(rows),
-            }
-        })}
-    }
+            _ => skeleton(rows),
+        }
+    })
     .into_any()
 }
 

@@ -77,3 +77,25 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static, count: i
     };
     view! { <svg class="time-axis" aria-hidden="true">{dynamic(labels)}</svg> }.into_any()
 }
+
+pub(crate) fn legend_entry(class: &str, label: &str) -> impl IntoView + use<> {
+    view! { <span><span class=format!("swatch {class}") aria-hidden="true"></span> {label.to_owned()}</span> }
+}
+
+/// Describes the selected time of a chart.
+pub(crate) fn selection_note(
+    testid: &'static str,
+    time: String,
+    description: AnyView,
+    open: impl Fn() + 'static,
+) -> AnyView {
+    view! {
+        <p class="cell-note" data-testid=testid>
+            <span class="strong num">{time}</span>
+            {description}
+            <button type="button" class="link" on:click=move |_| open()>"Open this time"</button>
+            <kbd>"Enter"</kbd>
+        </p>
+    }
+    .into_any()
+}

@@ -15,7 +15,7 @@ use crate::components::{
 };
 use crate::format::{escape_invisible, format_timestamp};
 use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
-use crate::pages::list::{Column, cells, column_titles, row_attributes};
+use crate::pages::list::{Column, cells, column_titles, row_attributes, split_page};
 use crate::router::{Page, Router, encode};
 use crate::state::{Stream, utc_offset_minutes};
 use crate::{api, text};
@@ -114,17 +114,6 @@ pub(crate) fn Audit() -> impl IntoView {
         Page::Audit(id) => id,
         _ => None,
     });
-    view! {
-        <div class="split" class:open=move || selected.get().is_some()>
-            <List selected/>
-            {dynamic(move || selected.get().map(audit_entry_page))}
-        </div>
-    }
-}
-
-#[component]
-fn List(selected: Memo<Option<String>>) -> impl IntoView {
-    let router = expect_context::<Router>();
     let filters = Memo::new(move |_| query_filters(router));
     let log = RwSignal::new(AuditLog::default());
     let load = move |kind: PageKind| {
@@ -196,7 +185,7 @@ fn List(selected: Memo<Option<String>>) -> impl IntoView {
             |reason| view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> },
         )
     };
-    view! {
+    let list = view! {
         <section class="page" aria-label="Audit" data-testid="audit-page">
             <header class="page-head audit-head">
                 <h1>"Audit"</h1>
@@ -208,7 +197,8 @@ fn List(selected: Memo<Option<String>>) -> impl IntoView {
             {dynamic(list)}
             {dynamic(error)}
         </section>
-    }
+    };
+    split_page(list.into_any(), selected, audit_entry_page)
 }
 
 fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView {

@@ -9,8 +9,8 @@ use zooscope_protocol::{Lock, Timestamp};
 
 use crate::browser::{set_focus, sibling};
 use crate::components::{
-    dynamic, elapsed_with_level, keyed_rows, latest, level_mark, option_control, path_text, pointer_position,
-    time_axis, time_chart, worst_level,
+    dynamic, elapsed_with_level, footnote, keyed_rows, latest, legend_entry, level_mark, option_control,
+    path_text, pointer_position, selection_note, time_axis, time_chart, worst_level,
 };
 use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number};
 use crate::pages::locks::holder_names;
@@ -93,7 +93,7 @@ pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
     let empty_text = move || {
         let is_lock = history.by.get() == ContentionBy::Lock;
         let text = if is_lock { "No lock is held." } else { "No client was blocked." };
-        is_empty.get().then(|| view! { <p class="quiet footnote">{text}</p> })
+        is_empty.get().then(|| footnote(text))
     };
     let error = move || {
         history.error.get().map(|error| {
@@ -145,9 +145,7 @@ fn legend(history: History) -> Option<AnyView> {
     let column_ms = history.map.with(|map| map.as_ref().map(|map| map.column_ms))?;
     let bounds = level_bounds(column_ms).map(|bound| format!("< {}", text::round_duration(bound)));
     let labels = bounds.into_iter().chain(["more".to_owned()]);
-    let entry = |(class, label): (&'static str, String)| {
-        view! { <span><span class=format!("swatch {class}") aria-hidden="true"></span> {label}</span> }
-    };
+    let entry = |(class, label): (&str, String)| legend_entry(class, &label);
     let entries = LEVEL_CLASSES.into_iter().zip(labels).map(entry).collect_view();
     let title = format!("Time that clients were blocked, per {}", text::round_duration(column_ms));
     Some(view! { <p class="legend quiet"><span>{title}</span> {entries}</p> }.into_any())
@@ -356,14 +354,6 @@ fn cell_note(map: ContentionMap) -> Option<AnyView> {
     let cell = map.cell.get()?;
     let [time, blocked] =
         cell_text(map.history, map.history.row(&cell.name).as_ref(), map.column_of(&cell)?)?;
-    let note = view! {
-        <p class="cell-note" data-testid="cell-note">
-            <span class="strong num">{time}</span>
-            <span class="mono cut">{cell.name}</span>
-            <span class="grow">{blocked}</span>
-            <button type="button" class="link" on:click=move |_| map.open()>"Open this time"</button>
-            <kbd>"Enter"</kbd>
-        </p>
-    };
-    Some(note.into_any())
+    let description = view! { <span class="mono cut">{cell.name}</span> <span class="grow">{blocked}</span> };
+    Some(selection_note("cell-note", time, description.into_any(), move || map.open()))
 }

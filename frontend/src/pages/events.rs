@@ -7,7 +7,7 @@ use zooscope_protocol::view::Journal;
 use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, icon, keyed_rows, loading_state,
+    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, footnote, icon, keyed_rows, loading_state,
     path_text, section, segmented_control, slice_rows, time_of_day, virtual_rows,
 };
 use crate::format::{escape_invisible, format_number};
@@ -238,7 +238,7 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
             .read()
             .as_ref()
             .is_some_and(Vec::is_empty)
-            .then(|| view! { <p class="quiet footnote">"No events since the console started."</p> })
+            .then(|| footnote("No events since the console started."))
     };
     let more = move || {
         let route = router.link(Page::Events);

@@ -9,7 +9,7 @@ use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitGraph, WaitNode};
 
 use crate::browser::has_modifier;
-use crate::components::{Icon, dynamic, icon, keyed_rows, latest, track_drag};
+use crate::components::{Icon, dynamic, icon_button, keyed_rows, latest, track_drag};
 use crate::format::{identity_name, short_session};
 use crate::router::Router;
 use crate::text;
@@ -188,9 +188,9 @@ pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<Stri
                 </span>
             </p>
             <div class="graph-tools">
-                <button type="button" class="icon-button" aria-label="Zoom out" title="Zoom out" on:click=move |_| graph.zoom(1.0 / ZOOM_FACTOR)>{icon(Icon::MINUS)}</button>
-                <button type="button" class="icon-button" aria-label="Zoom in" title="Zoom in" on:click=move |_| graph.zoom(ZOOM_FACTOR)>{icon(Icon::PLUS)}</button>
-                <button type="button" class="icon-button" aria-label="Fit to view" title="Fit to view" on:click=move |_| graph.fit(0.2)>{icon(Icon::FIT)}</button>
+                {icon_button("Zoom out", Icon::MINUS, None, move || graph.zoom(1.0 / ZOOM_FACTOR))}
+                {icon_button("Zoom in", Icon::PLUS, None, move || graph.zoom(ZOOM_FACTOR))}
+                {icon_button("Fit to view", Icon::FIT, None, move || graph.fit(0.2))}
                 {dynamic(move || is_open().then(|| view! {
                     <button type="button" class="button small" on:click=move |_| open.set(BTreeSet::new())>"Collapse groups"</button>
                 }))}

@@ -157,23 +157,30 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
     };
     let number = move || total.get().filter(|_| ready.get()).map(|total| format_number(u64::from(total)));
     let truncated = move || truncated_note(keys.with(Vec::len), total.get().unwrap_or(0));
-    view! {
-        <div class="split" class:open=move || selected.with(Option::is_some)>
-            <section class="page" aria-label=title>
-                <header class="page-head">
-                    <h1>{title} <span class="count num">{dynamic(number)}</span></h1>
-                    <span class="spacer"></span>
-                    {tools}
-                    <FilterField hint=filter.0 label=filter.1/>
-                    {notes}
-                </header>
-                {dynamic(rows)}
-                {dynamic(truncated)}
-            </section>
-            {dynamic(move || selected.get().map(detail))}
-        </div>
-    }
-    .into_any()
+    let list = view! {
+        <section class="page" aria-label=title>
+            <header class="page-head">
+                <h1>{title} <span class="count num">{dynamic(number)}</span></h1>
+                <span class="spacer"></span>
+                {tools}
+                <FilterField hint=filter.0 label=filter.1/>
+                {notes}
+            </header>
+            {dynamic(rows)}
+            {dynamic(truncated)}
+        </section>
+    };
+    split_page(list.into_any(), selected, detail)
+}
+
+/// A list with the page of its selected row beside it.
+pub(crate) fn split_page(
+    list: AnyView,
+    selected: Memo<Option<String>>,
+    detail: fn(String) -> AnyView,
+) -> AnyView {
+    let detail = dynamic(move || selected.get().map(detail));
+    view! { <div class="split" class:open=move || selected.read().is_some()>{list} {detail}</div> }.into_any()
 }
 
 /// The head of a page beside a list.

@@ -8,9 +8,9 @@ use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, View, Znod
 
 use crate::components::{
     CopyButton, Icon, RELEASE, RELEASE_LOCK, command_line_copies, detection_note, dynamic,
-    elapsed_with_level, empty_state, error_state, keyed_rows, latest, level_class, level_mark, level_of,
-    level_of_codes, loading_state, option_control, path_links, protection_note, recipe_facts, release_lock,
-    release_member, show_more, text_of,
+    elapsed_with_level, empty_state, error_state, footnote, keyed_rows, latest, level_class, level_mark,
+    level_of, level_of_codes, loading_state, option_control, path_links, protection_note, recipe_facts,
+    release_lock, release_member, show_more, text_of,
 };
 use crate::format::member_name;
 use crate::pages::list::detail_head;
@@ -156,7 +156,7 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
             {keyed_rows(shown(waiters), move |path, index| row(waiters, index, path))}
             {dynamic(more)}
         </ol>
-        {dynamic(move || (blocked.get() == 0 && !is_group.get()).then(|| view! { <p class="quiet footnote">"No waiters"</p> }))}
+        {dynamic(move || (blocked.get() == 0 && !is_group.get()).then(|| footnote("No waiters")))}
     }
 }
 

@@ -5,7 +5,7 @@ use zooscope_protocol::view::{Deadlock, Overview as Summary};
 use zooscope_protocol::{Finding, Queue, Severity, View, ZnodePath};
 
 use crate::components::{
-    Icon, dynamic, elapsed_with_level, icon, keyed_rows, latest, level_class, level_mark, level_of,
+    Icon, dynamic, elapsed_with_level, footnote, icon, keyed_rows, latest, level_class, level_mark, level_of,
     loading_state, path_text, section, sparkline, text_of, worst_level,
 };
 use crate::format::{Level, format_number, format_rate};
@@ -132,7 +132,7 @@ fn queue_section(summary: Memo<Option<Summary>>) -> AnyView {
                 <thead><tr>{COLUMNS.map(title).into_iter().collect_view()}</tr></thead>
                 <tbody>{keyed_rows(move || paths.get(), move |path, _| queue_row(summary, path))}</tbody>
             </table>
-            {dynamic(move || is_empty.get().then(|| view! { <p class="quiet footnote">"No queues found"</p> }))}
+            {dynamic(move || is_empty.get().then(|| footnote("No queues found")))}
         </section>
     }
     .into_any()

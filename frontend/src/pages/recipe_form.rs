@@ -8,7 +8,7 @@ use zooscope_protocol::Declaration;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
 
 use crate::browser::{scoped_timeout, set_focus};
-use crate::components::{CopyButton, dynamic, level_mark, path_text, protection_note};
+use crate::components::{CopyButton, dynamic, footnote, level_mark, path_text, protection_note};
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, Toasts};
@@ -318,7 +318,7 @@ fn recognised_paths(trial: &RecipeTrial) -> impl IntoView + use<> {
             </p>
         })}
         {(shown > 0).then(|| view! { <ul class="lines matches">{rows}</ul> })}
-        {(shown > 0 && rest > 0).then(|| view! { <p class="quiet footnote">{text::more(rest)}</p> })}
+        {(shown > 0 && rest > 0).then(|| footnote(text::more(rest)))}
         <div class="toml-head"><span class="soft">"Configuration for zooscope.toml"</span> <CopyButton value=toml.clone() what="configuration"/></div>
         <pre class="data" tabindex="0" aria-label="Configuration for zooscope.toml" data-testid="trial-toml">{toml}</pre>
     }

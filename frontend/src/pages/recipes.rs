@@ -5,7 +5,7 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Declaration;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
 
-use crate::components::{dynamic, level_mark, prose, section, skeleton};
+use crate::components::{dynamic, footnote, level_mark, prose, section, skeleton};
 use crate::format::Level;
 use crate::pages::recipe_form::{RecipeForm, recipe_form};
 use crate::router::Router;
@@ -37,8 +37,7 @@ pub(crate) fn Recipes() -> impl IntoView {
         None => skeleton(2),
         Some(Err(error)) => load_error(error.clone(), load).into_any(),
         Some(Ok(recipes)) if recipes.declared.is_empty() => {
-            view! { <p class="quiet footnote">"None yet. Declare one below, or add it to zooscope.toml."</p> }
-                .into_any()
+            footnote("None yet. Declare one below, or add it to zooscope.toml.")
         }
         Some(Ok(recipes)) => {
             let row = |declaration: &Declaration| {

@@ -6,7 +6,8 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Finding, Member, ZnodePath};
 
 use crate::components::{
-    CopyButton, countdown, dynamic, finding_item, keyed_rows, latest, path_suffix, prose, remedy_button,
+    CopyButton, countdown, dynamic, finding_item, footnote, keyed_rows, latest, path_suffix, prose,
+    remedy_button,
 };
 use crate::format::{UNKNOWN, json_name, member_name};
 use crate::state::ViewHandle;
@@ -37,7 +38,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
                 <section class="section" data-testid="ladders">
                     <header class="section-head"><h2>"Options, safest first"</h2></header>
                     {keyed_rows(move || paths.get(), move |path, index| holder_remedies(view, &lock, path, index.get_untracked() == 0))}
-                    {dynamic(move || (without_remedies.get() > 0).then(|| view! { <p class="quiet footnote">{text::holders_without_remedies(without_remedies.get())}</p> }))}
+                    {dynamic(move || (without_remedies.get() > 0).then(|| footnote(text::holders_without_remedies(without_remedies.get()))))}
                 </section>
             }
         })

@@ -5,9 +5,9 @@ use zooscope_protocol::view::{LockMembership, SessionDetail};
 use zooscope_protocol::{Session, SessionId, SessionSource, SourceKind, View, ZnodePath};
 
 use crate::components::{
-    CopyButton, Icon, dynamic, elapsed, empty_state, error_state, evict_button, figure, icon, keyed_rows,
-    latest, level_mark, loading_state, path_text, release_position, section, session_expiry, show_more,
-    text_of,
+    CopyButton, Icon, dynamic, elapsed, empty_state, error_state, evict_button, figure, footnote, icon,
+    keyed_rows, latest, level_mark, loading_state, path_text, release_position, section, session_expiry,
+    show_more, text_of,
 };
 use crate::format::{Level, UNKNOWN, format_duration, format_number, identity_name};
 use crate::pages::list::detail_head;
@@ -156,7 +156,7 @@ fn lock_positions(
     let is_empty = move || memberships.read().is_empty();
     let list = view! {
         <ul class="lines">{keyed_rows(keys, move |key, _| row(key))}</ul>
-        {dynamic(move || is_empty().then(|| view! { <p class="quiet footnote">{empty_text}</p> }))}
+        {dynamic(move || is_empty().then(|| footnote(empty_text)))}
     };
     section(title, button, list)
 }

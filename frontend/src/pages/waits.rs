@@ -11,7 +11,7 @@ use crate::components::{
 use crate::format::format_number;
 use crate::pages::deadlocks::{deadlock_list, session_cell};
 use crate::pages::graph;
-use crate::pages::list::row_attributes;
+use crate::pages::list::{row_attributes, split_page};
 use crate::pages::session::session_page;
 use crate::router::{Page, Router};
 use crate::state::use_view;
@@ -21,35 +21,26 @@ use crate::text;
 pub(crate) fn Waits() -> impl IntoView {
     let router = expect_context::<Router>();
     let selected = Memo::new(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
-    view! {
-        <div class="split" class:open=move || selected.get().is_some()>
-            <WaitOverview selected/>
-            {dynamic(move || selected.get().map(session_page))}
-        </div>
-    }
-}
-
-#[component]
-fn WaitOverview(selected: Memo<Option<String>>) -> impl IntoView {
-    let router = expect_context::<Router>();
     let view = use_view(move || Some((router.cluster(), View::Waits)));
     let waits = Memo::new(move |_| view.read(WaitGraph::clone).unwrap_or_default());
     let deadlocks = Memo::new(move |_| waits.read().deadlocks.clone());
     let count = Memo::new(move |_| waits.read().sessions.len());
     let omitted = Memo::new(move |_| waits.read().left_out);
     let state = Memo::new(move |_| (view.is_ready(), count.get() == 0));
-    let body = move || {
-        match state.get() {
+    let omitted_note = move || {
+        let count = omitted.get();
+        (count > 0).then(|| view! { <p class="footnote warn">{text::omitted_sessions(count)}</p> })
+    };
+    let body = move || match state.get() {
         (false, _) => loading_state(view, 10),
         (true, true) => empty_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY),
         (true, false) => view! {
             {deadlock_list(deadlocks, false)}
             {graph::wait_graph_view(waits, selected)}
-            {dynamic(move || (omitted.get() > 0).then(|| view! { <p class="footnote warn">{text::omitted_sessions(omitted.get())}</p> }))}
+            {dynamic(omitted_note)}
             {edge_table(waits)}
         }
         .into_any(),
-    }
     };
     let facts = move || {
         let edges = waits.read().edges.len() as u64;
@@ -60,7 +51,7 @@ fn WaitOverview(selected: Memo<Option<String>>) -> impl IntoView {
             }
         })
     };
-    view! {
+    let overview = view! {
         <section class="page scrolls" aria-label="Waits" data-testid="waits-page">
             <header class="page-head">
                 <h1>"Waits"</h1>
@@ -68,7 +59,8 @@ fn WaitOverview(selected: Memo<Option<String>>) -> impl IntoView {
             </header>
             <div class="body waits-body">{dynamic(body)}</div>
         </section>
-    }
+    };
+    split_page(overview.into_any(), selected, session_page)
 }
 
 type EdgeKey = (SessionId, SessionId, String);

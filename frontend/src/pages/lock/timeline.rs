@@ -11,12 +11,12 @@ use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
 
 use crate::browser::{has_modifier, scoped_interval, scoped_timeout};
 use crate::components::{
-    Icon, ListHandle, ListKind, bar_names, dynamic, empty_state, error_state, icon, latest, name_text,
-    option_control, pointer_position, rows_box, short_time, skeleton, slice_rows, text_of, time_axis,
-    time_chart, track_drag, virtual_rows,
+    Icon, ListHandle, ListKind, bar_names, dynamic, empty_state, error_state, icon_button, latest,
+    legend_entry, name_text, option_control, pointer_position, rows_box, selection_note, short_time,
+    skeleton, slice_rows, text_of, time_axis, time_chart, track_drag, virtual_rows,
 };
 use crate::format::{UNKNOWN, contender_name, format_duration, format_latency};
-use crate::pages::list::{Column, Row, cells, column_titles};
+use crate::pages::list::{Column, Row, cells, column_titles, row_attributes};
 use crate::router::{Router, UrlOption};
 use crate::state::{Clock, History, Stream, utc_offset_minutes};
 use crate::timeline::{
@@ -273,39 +273,24 @@ fn headline(worst: &WorstHold) -> AnyView {
 }
 
 fn tools(state: TimelineState) -> AnyView {
-    let tool = |label: &'static str, symbol: Icon, press: fn(TimelineState)| {
-        view! {
-            <button type="button" class="icon-button" title=label aria-label=label on:click=move |_| press(state)>
-                {icon(symbol)}
-            </button>
-        }
-    };
     let range = move || {
         let range = state.range.get();
         text::time_range(range, utc_offset_minutes(range.from))
     };
-    let entry = |class: &'static str, label: &'static str| {
-        view! { <span><span class=format!("swatch {class}") aria-hidden="true"></span> {label}</span> }
-    };
-    let long_wait = move || {
-        let threshold = state.with(|timeline, _| timeline.long_wait_ms).flatten()?;
-        Some(format!("waits over {}", text::round_duration(threshold)))
-    };
     let long_waits = move || {
-        long_wait().map(|label| {
-            view! { <span><span class="swatch late" aria-hidden="true"></span> {label}</span> }
-        })
+        let threshold = state.with(|timeline, _| timeline.long_wait_ms).flatten()?;
+        Some(legend_entry("late", &format!("waits over {}", text::round_duration(threshold))))
     };
     view! {
         <div class="timeline-tools">
-            {tool("Earlier", Icon::BACK, |state| state.pan(-PAN_SHARE))}
+            {icon_button("Earlier", Icon::BACK, None, move || state.pan(-PAN_SHARE))}
             <span class="num strong" data-testid="timeline-range">{range}</span>
-            {tool("Later", Icon::CHEVRON, |state| state.pan(PAN_SHARE))}
-            {tool("Zoom out", Icon::MINUS, |state| state.zoom(1.0 / ZOOM_FACTOR))}
-            {tool("Zoom in", Icon::PLUS, |state| state.zoom(ZOOM_FACTOR))}
+            {icon_button("Later", Icon::CHEVRON, None, move || state.pan(PAN_SHARE))}
+            {icon_button("Zoom out", Icon::MINUS, None, move || state.zoom(1.0 / ZOOM_FACTOR))}
+            {icon_button("Zoom in", Icon::PLUS, None, move || state.zoom(ZOOM_FACTOR))}
             <button type="button" class="button small" on:click=move |_| state.show_latest()>"Latest"</button>
             <span class="spacer"></span>
-            <p class="legend quiet">{entry("held", "holds")} {entry("wait", "waits")} {dynamic(long_waits)}</p>
+            <p class="legend quiet">{legend_entry("held", "holds")} {legend_entry("wait", "waits")} {dynamic(long_waits)}</p>
             {option_control("Form", "as", &FORMS)}
         </div>
     }
@@ -465,15 +450,8 @@ fn chart_width(state: TimelineState) -> f64 {
 fn selected_note(state: TimelineState) -> Option<AnyView> {
     let selected = state.selected();
     let moment = state.with(|timeline, _| lock_at(timeline, selected))?;
-    let note = view! {
-        <p class="cell-note" data-testid="timeline-note">
-            <span class="strong num">{short_time(selected)}</span>
-            <span class="grow">{text::lock_moment(moment.as_ref())}</span>
-            <button type="button" class="link" on:click=move |_| state.open_selected()>"Open this time"</button>
-            <kbd>"Enter"</kbd>
-        </p>
-    };
-    Some(note.into_any())
+    let description = view! { <span class="grow">{text::lock_moment(moment.as_ref())}</span> }.into_any();
+    Some(selection_note("timeline-note", short_time(selected), description, move || state.open_selected()))
 }
 
 fn durations(timeline: &LockTimeline) -> AnyView {
@@ -537,22 +515,7 @@ fn contender_table(state: TimelineState) -> AnyView {
             }
         };
         view! {
-            <div
-                class="row"
-                role="row"
-                tabindex="0"
-                data-row=""
-                data-testid="timeline-row"
-                aria-rowindex=move || (index.get() + 2).to_string()
-                on:click=move |_| open()
-                on:keydown=move |event| {
-                    if event.key() == "Enter" {
-                        open();
-                    }
-                }
-            >
-                {cells(COLUMNS, contender)}
-            </div>
+            <div class="row" {..row_attributes("timeline-row", index, open)}>{cells(COLUMNS, contender)}</div>
         }
         .into_any()
     };

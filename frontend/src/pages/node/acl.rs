@@ -8,7 +8,7 @@ use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
 use crate::api::ApiError;
 use crate::browser::{after_dialog_closes, find_element, set_focus};
-use crate::components::{EDIT_ACL, action_button, dialog_head, dynamic, keyed_rows, modal, section};
+use crate::components::{EDIT_ACL, action_button, dynamic, footnote, input_dialog, keyed_rows, section};
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
 use crate::state::{BulkJobs, BulkReview, Reviews, node_identity, use_view};
@@ -35,7 +35,7 @@ pub(super) fn acl_section(fetched: RwSignal<Option<Result<Node, ApiError>>>) -> 
                 let class = if error.code().is_some() { "quiet footnote" } else { "warn footnote" };
                 view! { <p class=class>{error.message()}</p> }.into_any()
             }
-            Some(Ok(Node { acl: None, .. })) => view! { <p class="quiet footnote">"Unknown."</p> }.into_any(),
+            Some(Ok(Node { acl: None, .. })) => footnote("Unknown."),
             Some(Ok(Node { acl: Some(acl), .. })) => access_list(acl).into_any(),
         })
     };
@@ -141,7 +141,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         let has_admin = acl.iter().any(|entry| entry.permissions & ADMIN != 0);
         if has_admin { Ok(acl) } else { Err(text::ACL_WITHOUT_ADMIN) }
     };
-    let disabled_reason = Memo::new(move |_| acl().err());
+    let acl = Memo::new(move |_| acl().map_err(str::to_owned));
     let add = move |_| {
         let entry = AclEntry { scheme: "digest".to_owned(), id: String::new(), permissions: 1 };
         rows.update(|rows| {
@@ -161,11 +161,9 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
     let keys = move || rows.read().iter().map(|row| row.key).collect::<Vec<_>>();
     let includes_tree = RwSignal::new(false);
     let (path, scope) = (znode.path.to_string(), scope_choice(znode.path.clone(), includes_tree));
-    let submit = move |event: web_sys::SubmitEvent| {
-        event.prevent_default();
-        let (Ok(acl), Some(route)) = (untrack(acl), router.route_untracked()) else { return };
+    let review = move |acl| {
+        let Some(route) = router.route_untracked() else { return };
         let (znode, target, includes_tree) = (znode.clone(), znode.target(), includes_tree.get_untracked());
-        close();
         if includes_tree {
             let action = BulkAction::SetAcl { acl_version: version, acl };
             let request = BulkRequest { action, select: Selection::Tree(SelectedTree { tree: target }) };
@@ -177,22 +175,13 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         }
     };
     let content = view! {
-        <form class="card sheet-form plain" on:submit=submit>
-            {dialog_head(view! { <h2>"Edit access"</h2> <p class="mono soft">{path}</p> }, close)}
-            <div class="acl-entries">{keyed_rows(keys, row)}</div>
-            <div>
-                <button type="button" class="button small" data-testid="acl-add" on:click=add>"Add entry"</button>
-            </div>
-            {scope}
-            <div class="sheet-actions">
-                <button type="submit" class="button solid" data-testid="acl-review" prop:disabled=move || disabled_reason.with(Option::is_some)>
-                    "Review…"
-                </button>
-                <span class="soft" aria-live="polite">{dynamic(move || disabled_reason.get())}</span>
-            </div>
-        </form>
+        <div class="acl-entries">{keyed_rows(keys, row)}</div>
+        <div>
+            <button type="button" class="button small" data-testid="acl-add" on:click=add>"Add entry"</button>
+        </div>
+        {scope}
     };
-    modal("ask", "Edit access", "acl-dialog", close, content)
+    input_dialog("Edit access", "acl", path, acl, review, close, content)
 }
 
 /// Selects the znode alone or its whole subtree. Hidden if it has no children.

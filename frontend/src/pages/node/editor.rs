@@ -11,7 +11,7 @@ use zooscope_protocol::{Action, Bytes, Node};
 use self::conflict::{Choice, conflict_banner, merge_view};
 use crate::api::{self, ApiError};
 use crate::browser::{find_element, set_focus};
-use crate::components::{EDIT, action_button, button, data_diff, dynamic, latest, level_mark};
+use crate::components::{EDIT, action_button, button, data_diff, dynamic, footnote, latest, level_mark};
 use crate::format::{Draft, Level, Merge, MergeRegion};
 use crate::router::{Router, encode};
 use crate::state::{ClusterState, Permissions, Reviews, node_identity};
@@ -220,7 +220,7 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
                 prop:value=move || editor.draft.read().text.clone()
                 on:input=move |event| editor.draft.update(|draft| draft.text = event_target_value(&event))
             ></textarea>
-            {dynamic(move || (!is_text.get()).then(|| view! { <p class="quiet footnote">{text::EDITED_AS_BASE64}</p> }))}
+            {dynamic(move || (!is_text.get()).then(|| footnote(text::EDITED_AS_BASE64)))}
             {merge_view(editor)}
             {dynamic(changes)}
             <div class="sheet-actions">

@@ -7,7 +7,7 @@ use zooscope_protocol::api::ZnodeValue;
 use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 
 use crate::api::{self, ApiError};
-use crate::components::{RESTORE_VALUE, action_button, data_diff, dynamic, elapsed, section};
+use crate::components::{RESTORE_VALUE, action_button, data_diff, dynamic, elapsed, footnote, section};
 use crate::format::truncated_text;
 use crate::router::Router;
 use crate::state::node_identity;
@@ -92,7 +92,7 @@ fn changes(
     let content = view! {
         {missing.map(|note| view! { <p class="footnote" role="status" data-testid="change-missing">{note}</p> })}
         {changes}
-        {has_more.then(|| view! { <p class="quiet footnote">"Older changes are not shown."</p> })}
+        {has_more.then(|| footnote("Older changes are not shown."))}
     };
     Some(view! { <div data-testid="earlier-values">{section("Changes", (), content)}</div> }.into_any())
 }
@@ -120,8 +120,8 @@ fn change(node: Option<&Node>, before: &ZnodeValue, after: &ZnodeValue, is_selec
         <details class="fold" id=is_selected.then_some(SELECTED_ID) open=is_selected on:toggle=move |_| opened.set(true)>
             <summary>{format!("Version {version}")} " " <span class="quiet">{elapsed(move || Some(modified))}</span></summary>
             {dynamic(difference)}
-            {incomplete.map(|note| view! { <p class="quiet footnote">{note}</p> })}
-            {missed.map(|note| view! { <p class="quiet footnote">{note}</p> })}
+            {incomplete.map(footnote)}
+            {missed.map(footnote)}
             {restore}
         </details>
     }

@@ -4,21 +4,15 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Action, Bytes, QueueKind};
 
-use crate::components::{dialog_head, dynamic, guarded_button, modal, segmented_control};
+use crate::components::{guarded_button, input_dialog, segmented_control};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::parse_local_time;
 use crate::state::Reviews;
 use crate::text;
 
 pub(crate) fn put_button(context: QueueContext) -> impl IntoView {
-    guarded_button(
-        "put-button",
-        "Add test item…",
-        move || context.action_disabled_reason("put"),
-        move || {
-            context.put_dialog_open.set(true);
-        },
-    )
+    let open = move || context.put_dialog_open.set(true);
+    guarded_button("put-button", "Add test item…", move || context.action_disabled_reason("put"), open)
 }
 
 pub(crate) fn put_dialog(context: QueueContext) -> impl IntoView {
@@ -29,8 +23,7 @@ fn put_form(context: QueueContext) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let close = move || context.put_dialog_open.set(false);
     let (data, base64) = (RwSignal::new(String::new()), RwSignal::new(false));
-    let (priority, time, id) =
-        (RwSignal::new(String::new()), RwSignal::new(String::new()), RwSignal::new(String::new()));
+    let [priority, time, id]: [RwSignal<String>; 3] = Default::default();
     let (has_priority, has_time) = (context.supports_priorities(), context.supports_delays());
     let has_id = context.queue.read().as_ref().is_some_and(|queue| queue.kind == QueueKind::Id);
     let put = move || {
@@ -56,14 +49,8 @@ fn put_form(context: QueueContext) -> AnyView {
         let not_before = time.with(|text| parse_local_time(text)).map(Due::At);
         Ok(Put { queue: context.path.get_value(), data: bytes, priority, not_before, id })
     };
-    let disabled_reason = Memo::new(move |_| put().err());
-    let submit = move |event: web_sys::SubmitEvent| {
-        event.prevent_default();
-        if let Ok(put) = untrack(put) {
-            close();
-            reviews.start_next(put.queue.clone(), Action::Put(put), None);
-        }
-    };
+    let put = Memo::new(move |_| put().map_err(str::to_owned));
+    let review = move |put: Put| reviews.start_next(put.queue.clone(), Action::Put(put), None);
     let field = |label: &'static str, kind: &'static str, testid: &'static str, value: RwSignal<String>| {
         view! {
             <label>
@@ -80,30 +67,21 @@ fn put_form(context: QueueContext) -> AnyView {
     let formats = vec![(false, "Text"), (true, "Base64")];
     let path = context.path.with_value(ToString::to_string);
     let content = view! {
-        <form class="card sheet-form plain" on:submit=submit>
-            {dialog_head(view! { <h2>"Add a test item"</h2> <p class="mono soft">{path}</p> }, close)}
-            <p class="soft">{text::PUT_BODY}</p>
-            {segmented_control("Format", formats, move || base64.get(), move |is_base64| base64.set(is_base64))}
-            <label>
-                <span>"Data"</span>
-                <textarea
-                    rows="5"
-                    class="mono"
-                    spellcheck="false"
-                    data-testid="put-data"
-                    bind:value=data
-                ></textarea>
-            </label>
-            {has_id.then(|| field("ID", "text", "put-id", id))}
-            {has_priority.then(|| field("Priority (lower runs first)", "number", "put-priority", priority))}
-            {has_time.then(|| field("Not before (local time)", "datetime-local", "put-time", time))}
-            <div class="sheet-actions">
-                <button type="submit" class="button solid" data-testid="put-review" prop:disabled=move || disabled_reason.with(Option::is_some)>
-                    "Review…"
-                </button>
-                <span class="soft" aria-live="polite">{dynamic(move || disabled_reason.get())}</span>
-            </div>
-        </form>
+        <p class="soft">{text::PUT_BODY}</p>
+        {segmented_control("Format", formats, move || base64.get(), move |is_base64| base64.set(is_base64))}
+        <label>
+            <span>"Data"</span>
+            <textarea
+                rows="5"
+                class="mono"
+                spellcheck="false"
+                data-testid="put-data"
+                bind:value=data
+            ></textarea>
+        </label>
+        {has_id.then(|| field("ID", "text", "put-id", id))}
+        {has_priority.then(|| field("Priority (lower runs first)", "number", "put-priority", priority))}
+        {has_time.then(|| field("Not before (local time)", "datetime-local", "put-time", time))}
     };
-    modal("ask", "Add a test item", "put-dialog", close, content)
+    input_dialog("Add a test item", "put", path, put, review, close, content)
 }

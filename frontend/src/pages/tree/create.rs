@@ -6,7 +6,7 @@ use zooscope_protocol::action::{Create, CreateMode};
 use zooscope_protocol::{Action, Bytes, ZnodePath};
 
 use super::TreeDialogs;
-use crate::components::{dialog_head, dynamic, focus_field_on_mount, modal, segmented_control};
+use crate::components::{dynamic, focus_field_on_mount, input_dialog, segmented_control};
 use crate::format::parse_duration;
 use crate::lists::join_path;
 use crate::state::Reviews;
@@ -16,7 +16,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     let close = move || dialogs.0.set(None);
     let (name, data) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let (mode, lifetime) = (RwSignal::new(CreateMode::Persistent), RwSignal::new("1h".to_owned()));
-    let title = view! { <h2>"New znode"</h2> <p class="mono soft">{parent.clone()}</p> };
+    let shown_path = parent.clone();
     let request = move || {
         let name = name.read();
         if name.trim().is_empty() {
@@ -33,13 +33,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
         Ok(Create { path, data: Bytes(data.read().clone().into_bytes()), mode })
     };
     let request = Memo::new(move |_| request());
-    let submit = move |event: web_sys::SubmitEvent| {
-        event.prevent_default();
-        if let Ok(create) = request.get_untracked() {
-            close();
-            reviews.start_next(create.path.clone(), Action::Create(create), None);
-        }
-    };
+    let review = move |create: Create| reviews.start_next(create.path.clone(), Action::Create(create), None);
     let field = NodeRef::<Input>::new();
     focus_field_on_mount(field);
     let modes = vec![
@@ -65,35 +59,26 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
         })
     };
     let content = view! {
-        <form class="card sheet-form plain" on:submit=submit>
-            {dialog_head(title, close)}
-            <label>
-                <span>"Name or relative path"</span>
-                <input
-                    class="mono"
-                    autocomplete="off"
-                    autocapitalize="off"
-                    spellcheck="false"
-                    placeholder="name or a/b"
-                    data-testid="create-name"
-                    node_ref=field
-                    bind:value=name
-                />
-            </label>
-            {segmented_control("Type", modes, move || mode.get(), move |chosen| mode.set(chosen))}
-            <p class="soft">{explanation}</p>
-            {dynamic(lifetime_field)}
-            <label>
-                <span>"Data"</span>
-                <textarea rows="5" class="mono" spellcheck="false" data-testid="create-data" bind:value=data></textarea>
-            </label>
-            <div class="sheet-actions">
-                <button type="submit" class="button solid" data-testid="create-review" prop:disabled=move || request.read().is_err()>
-                    "Review…"
-                </button>
-                <span class="soft" aria-live="polite">{dynamic(move || request.get().err())}</span>
-            </div>
-        </form>
+        <label>
+            <span>"Name or relative path"</span>
+            <input
+                class="mono"
+                autocomplete="off"
+                autocapitalize="off"
+                spellcheck="false"
+                placeholder="name or a/b"
+                data-testid="create-name"
+                node_ref=field
+                bind:value=name
+            />
+        </label>
+        {segmented_control("Type", modes, move || mode.get(), move |chosen| mode.set(chosen))}
+        <p class="soft">{explanation}</p>
+        {dynamic(lifetime_field)}
+        <label>
+            <span>"Data"</span>
+            <textarea rows="5" class="mono" spellcheck="false" data-testid="create-data" bind:value=data></textarea>
+        </label>
     };
-    modal("ask", "New znode", "create-dialog", close, content)
+    input_dialog("New znode", "create", shown_path, request, review, close, content)
 }

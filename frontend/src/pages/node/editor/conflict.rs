@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::Node;
 
-use crate::components::{diff_line, dynamic, elapsed, folded_range, problem_banner};
+use crate::components::{diff_line, dynamic, elapsed, folded_range, footnote, problem_banner};
 use crate::format::{DiffKind, Level, MergeRegion, RegionText};
 use crate::pages::node::editor::Editor;
 use crate::text;
@@ -83,7 +83,7 @@ fn unchanged_rows(lines: &[String], numbers: &mut [usize; 3], is_first: bool, is
     numbers.iter_mut().for_each(|number| *number += folded.len());
     let end = merge_row("", [&lines[folded.end..]; 3], numbers);
     let label = text::many(folded.len() as u64, "unchanged line", "unchanged lines");
-    let note = (!folded.is_empty()).then(|| view! { <p class="quiet footnote">{label}</p> });
+    let note = (!folded.is_empty()).then(|| footnote(label));
     view! { {start} {note} {end} }.into_any()
 }
 
