@@ -1,11 +1,10 @@
 //! Stopping all actions, and resuming them.
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::api::FreezeBody;
 
 use crate::components::{
-    Icon, dialog_head, dynamic, error_message, guarded_button, icon, is_reason_missing, modal, prose,
+    Icon, Submission, dialog_head, dynamic, guarded_button, icon, is_reason_missing, modal, prose,
 };
 use crate::state::{CurrentUser, Permissions};
 use crate::{api, text};
@@ -41,37 +40,24 @@ pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoV
 
 pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) -> AnyView {
     let user = expect_context::<CurrentUser>();
-    let (title, body, label) = if on {
-        ("Stop all actions", text::FREEZE_BODY, "Stop all actions")
-    } else {
-        ("Resume actions", "All users can execute actions again.", "Resume actions")
-    };
+    let title = if on { "Stop all actions" } else { "Resume actions" };
+    let body = if on { text::FREEZE_BODY } else { "All users can execute actions again." };
     let reason = RwSignal::new(String::new());
-    let working = RwSignal::new(false);
-    let message = RwSignal::new(None::<String>);
+    let submission = Submission::default();
     let close = move || freeze_dialog_state.set(None);
     let missing = move || is_reason_missing(reason);
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        if missing() || working.get_untracked() {
+        if missing() {
             return;
         }
-        working.set(true);
-        spawn_local(async move {
-            let body = FreezeBody { on, reason: reason.get_untracked().trim().to_owned() };
-            match api::freeze(&body).await {
-                Ok(session) => {
-                    user.set_session(session);
-                    let _ = freeze_dialog_state.try_set(None);
-                }
-                Err(error) => {
-                    let _ = working.try_set(false);
-                    let _ = message.try_set(Some(error.message()));
-                }
-            }
+        let body = FreezeBody { on, reason: reason.get_untracked().trim().to_owned() };
+        submission.send(async move {
+            user.set_session(api::freeze(&body).await?);
+            close();
+            Ok(())
         });
     };
-    let problem = move || message.get().map(|message| error_message(&message));
     let content = view! {
         <form class="card sheet-form plain" on:submit=submit>
             {dialog_head(view! { <h2>{title}</h2> }, close)}
@@ -88,16 +74,16 @@ pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) ->
                     bind:value=reason
                 ></textarea>
             </label>
-            <div role="alert">{dynamic(problem)}</div>
+            <div role="alert">{submission.error_view()}</div>
             <div class="sheet-actions">
                 <button
                     type="submit"
                     class="button"
                     class:danger=on
                     data-testid="freeze-execute"
-                    prop:disabled=move || missing() || working.get()
+                    prop:disabled=move || missing() || submission.is_running.get()
                 >
-                    {label}
+                    {title}
                 </button>
                 <span class="soft" aria-live="polite">{dynamic(move || missing().then_some("Enter a reason."))}</span>
             </div>

@@ -9,7 +9,7 @@ use crate::api::ApiError;
 use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
 use crate::browser::{is_inside, set_focus};
 use crate::components::{Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form};
-use crate::format::{Level, browser_name, format_duration};
+use crate::format::{browser_name, format_duration};
 use crate::router::{Page, Router};
 use crate::state::{CurrentUser, Toasts, sign_out};
 use crate::{api, text};
@@ -96,7 +96,7 @@ fn menu_panel(
     let press_sign_out = move |_| {
         spawn_local(async move {
             if let Err(error) = sign_out().await {
-                toasts.show_message(Level::Warn, error.message());
+                toasts.show_error(&error);
             }
         });
     };
@@ -230,8 +230,8 @@ impl UserSessions {
             };
             let ended = if id.is_some() { "Session ended." } else { "All other sessions ended." };
             match result {
-                Ok(()) => self.toasts.show_message(Level::Ok, ended.to_owned()),
-                Err(error) => self.toasts.show_message(Level::Warn, error.message()),
+                Ok(()) => self.toasts.show_success(ended),
+                Err(error) => self.toasts.show_error(&error),
             }
             self.refresh();
         });

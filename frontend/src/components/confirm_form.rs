@@ -8,6 +8,7 @@ use zooscope_protocol::AuthMode;
 use zooscope_protocol::action::Confirmation;
 use zooscope_protocol::api::{ExecuteRequest, Requirements, StepUpRequest};
 
+use crate::api::ApiError;
 use crate::browser::set_focus;
 use crate::components::{
     button, dynamic, error_message, focus_field_on_mount, level_class, level_mark, prose,
@@ -21,6 +22,40 @@ use crate::{api, text};
 pub(crate) fn is_reason_missing(reason: RwSignal<String>) -> bool {
     // Same as on the server.
     reason.read().trim().chars().count() < 3
+}
+
+/// The request of a form. It stays running after a success, because the form is then closed.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Submission {
+    pub(crate) is_running: RwSignal<bool>,
+    pub(crate) error: RwSignal<Option<String>>,
+}
+
+impl Submission {
+    /// Does nothing while another request is running.
+    pub(crate) fn send(self, request: impl Future<Output = Result<(), ApiError>> + 'static) {
+        if self.is_running.get_untracked() {
+            return;
+        }
+        self.is_running.set(true);
+        spawn_local(async move {
+            if let Err(error) = request.await {
+                let _ = self.is_running.try_set(false);
+                let _ = self.error.try_set(Some(error.message()));
+            }
+        });
+    }
+
+    pub(crate) fn error_view(self) -> impl IntoView {
+        dynamic(move || self.error.get().map(|error| error_message(&error)))
+    }
+}
+
+pub(crate) fn reset_password_field(field: NodeRef<Input>) {
+    if let Some(field) = field.try_get_untracked().flatten() {
+        field.set_value("");
+        let _ = field.focus();
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -221,39 +256,23 @@ pub(crate) fn step_up_form(done: impl Fn() + Copy + 'static) -> AnyView {
 fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let field = NodeRef::<Input>::new();
-    let working = RwSignal::new(false);
-    let message = RwSignal::new(None::<String>);
+    let submission = Submission::default();
     let name = user.with(|session| session.name.clone()).unwrap_or_default();
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         let password = field.get_untracked().map(|field| field.value()).unwrap_or_default();
         if password.is_empty() {
-            message.set(Some("Enter your password.".to_owned()));
+            submission.error.set(Some("Enter your password.".to_owned()));
             return;
         }
-        if working.get_untracked() {
-            return;
-        }
-        working.set(true);
-        spawn_local(async move {
-            match api::step_up(&StepUpRequest { password }).await {
-                Ok(session) => {
-                    user.set_session(session);
-                    done();
-                }
-                Err(error) => {
-                    let _ = working.try_set(false);
-                    let _ = message.try_set(Some(error.message()));
-                    if let Some(field) = field.try_get_untracked().flatten() {
-                        field.set_value("");
-                        let _ = field.focus();
-                    }
-                }
-            }
+        submission.send(async move {
+            let response = api::step_up(&StepUpRequest { password }).await;
+            user.set_session(response.inspect_err(|_| reset_password_field(field))?);
+            done();
+            Ok(())
         });
     };
     Effect::new(move || set_focus(field.get()));
-    let problem = move || message.get().map(|message| error_message(&message));
     view! {
         <form class="step-up" on:submit=submit data-testid="prove">
             // Tells password managers which account it is.
@@ -269,8 +288,8 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
                     data-testid="prove-password"
                 />
             </label>
-            <div role="alert">{dynamic(problem)}</div>
-            <button type="submit" class="button solid" data-testid="prove-execute" prop:disabled=move || working.get()>
+            <div role="alert">{submission.error_view()}</div>
+            <button type="submit" class="button solid" data-testid="prove-execute" prop:disabled=move || submission.is_running.get()>
                 "Confirm"
             </button>
         </form>

@@ -8,7 +8,7 @@ use zooscope_protocol::{Action, Node, View};
 
 use crate::browser::throttled;
 use crate::components::{
-    Dynamic, Icon, change_count, countdown, dynamic, elapsed, empty_state, error_message, error_state,
+    Dynamic, Icon, Submission, change_count, countdown, dynamic, elapsed, empty_state, error_state,
     identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc, path_text,
     plan_details, prose, skeleton,
 };
@@ -279,8 +279,7 @@ fn decision_form(target: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> 
     let user = expect_context::<CurrentUser>();
     let toasts = expect_context::<Toasts>();
     let reason = RwSignal::new(String::new());
-    let working = RwSignal::new(false);
-    let message = RwSignal::new(None::<String>);
+    let submission = Submission::default();
     let target = StoredValue::new((target.id.clone(), target.plan.digest.clone()));
     let not_approver = move || {
         let approver = user.with(|session| session.approver).unwrap_or(false);
@@ -294,27 +293,16 @@ fn decision_form(target: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> 
         not_approver().or(is_reason_missing(reason).then_some("Enter a reason to reject the request."))
     };
     let send = move |approve: bool| {
-        if working.get_untracked() {
-            return;
-        }
-        working.set(true);
         let (id, digest) = target.get_value();
         let body = ApprovalDecision { digest, reason: reason.get_untracked().trim().to_owned() };
-        spawn_local(async move {
-            match api::decide(&id, approve, &body).await {
-                Ok(decided) => {
-                    toasts.show_message(Level::Ok, text::decided_toast(&decided));
-                    user.update_approval(decided);
-                }
-                Err(error) => {
-                    let _ = message.try_set(Some(error.message()));
-                    user.refresh_approvals().await;
-                }
-            }
-            let _ = working.try_set(false);
+        submission.send(async move {
+            let response = api::decide(&id, approve, &body).await;
+            let decided = response.inspect_err(|_| spawn_local(user.refresh_approvals()))?;
+            toasts.show_success(text::decided_toast(&decided));
+            user.update_approval(decided);
+            Ok(())
         });
     };
-    let problem = move || message.get().map(|message| error_message(&message));
     let button = move |approve: bool, disabled_reason: Signal<Option<&'static str>>| {
         let (class, testid, label) = match approve {
             true => ("button solid", "approval-approve", "Approve"),
@@ -326,7 +314,7 @@ fn decision_form(target: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> 
                     type="button"
                     class=class
                     data-testid=testid
-                    prop:disabled=move || disabled_reason.get().is_some() || working.get()
+                    prop:disabled=move || disabled_reason.get().is_some() || submission.is_running.get()
                     aria-description=disabled_reason
                     on:click=move |_| send(approve)
                 >
@@ -350,7 +338,7 @@ fn decision_form(target: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> 
                     bind:value=reason
                 ></textarea>
             </label>
-            <div role="alert">{dynamic(problem)}</div>
+            <div role="alert">{submission.error_view()}</div>
             <div class="sheet-actions">
                 {button(true, Signal::derive(approve_disabled_reason))}
                 {button(false, Signal::derive(reject_disabled_reason))}

@@ -76,13 +76,9 @@ impl IncidentList {
         let cluster = untrack(|| self.router.cluster());
         spawn_local(async move {
             match api::mute_incident(&cluster, id, minutes).await {
-                Ok(()) if minutes > 0 => {
-                    self.toasts.show_message(Level::Ok, "This incident causes no alerts.".to_owned());
-                }
-                Ok(()) => {
-                    self.toasts.show_message(Level::Ok, "This incident causes alerts again.".to_owned());
-                }
-                Err(error) => self.toasts.show_message(Level::Warn, error.message()),
+                Ok(()) if minutes > 0 => self.toasts.show_success("This incident causes no alerts."),
+                Ok(()) => self.toasts.show_success("This incident causes alerts again."),
+                Err(error) => self.toasts.show_error(&error),
             }
             self.load();
         });

@@ -379,14 +379,11 @@ fn save_button(
                 Ok(()) => {
                     let verb = if instead_of.is_some() { "Changed" } else { "Saved" };
                     let name = &declaration.name;
-                    toasts.show_message(
-                        Level::Ok,
-                        format!("{verb} declared.{name}. The tree is being scanned again."),
-                    );
+                    toasts.show_success(format!("{verb} declared.{name}. The tree is being scanned again."));
                     form.clear();
                     on_saved();
                 }
-                Err(error) => toasts.show_message(Level::Warn, error.message()),
+                Err(error) => toasts.show_error(&error),
             }
             let _ = is_saving.try_set(false);
         });

@@ -128,13 +128,13 @@ fn row_buttons(
             match api::remove_recipe(&name).await {
                 Ok(()) => {
                     let undo = Callback::new(move |()| undo_remove(to_restore.clone(), toasts, load));
-                    toasts.show_with_action(Level::Ok, format!("Removed declared.{name}."), ("Undo", undo));
+                    toasts.show(Level::Ok, format!("Removed declared.{name}."), Some(("Undo", undo)));
                     if form.is_editing(&name) {
                         form.clear();
                     }
                     load();
                 }
-                Err(error) => toasts.show_message(Level::Warn, error.message()),
+                Err(error) => toasts.show_error(&error),
             }
         });
     };
@@ -166,7 +166,7 @@ fn undo_remove(declaration_copy: Declaration, toasts: Toasts, load: impl Fn() + 
     spawn_local(async move {
         match api::save_recipe(&declaration_copy, None).await {
             Ok(()) => load(),
-            Err(error) => toasts.show_message(Level::Warn, error.message()),
+            Err(error) => toasts.show_error(&error),
         }
     });
 }

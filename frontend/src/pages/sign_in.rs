@@ -9,7 +9,7 @@ use zooscope_protocol::auth::SignInError;
 
 use crate::api::ApiError;
 use crate::browser::set_focus;
-use crate::components::{Icon, dynamic, error_message, sized, skeleton};
+use crate::components::{Icon, Submission, dynamic, error_message, reset_password_field, sized, skeleton};
 use crate::router::{encode, parse_sign_in_error, return_url};
 use crate::state::theme;
 use crate::{api, text};
@@ -86,41 +86,27 @@ fn open_console_button() -> AnyView {
 fn password_form() -> impl IntoView {
     let user = NodeRef::<Input>::new();
     let password = NodeRef::<Input>::new();
-    let working = RwSignal::new(false);
-    let message = RwSignal::new(None::<String>);
+    let submission = Submission::default();
     // Password managers may fill in fields without an event. Read the fields on submit.
     let read =
         move |field: NodeRef<Input>| field.get_untracked().map(|field| field.value()).unwrap_or_default();
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        if working.get_untracked() {
-            return;
-        }
         let body = LoginRequest { user: read(user).trim().to_owned(), password: read(password) };
         if body.user.is_empty() || body.password.is_empty() {
-            message.set(Some("Enter your user name and password.".to_owned()));
+            submission.error.set(Some("Enter your user name and password.".to_owned()));
             let empty_field = if body.user.is_empty() { user } else { password };
             set_focus(empty_field.get_untracked());
             return;
         }
-        working.set(true);
-        spawn_local(async move {
-            match api::sign_in(&body).await {
-                Ok(_) => leave_sign_in_page(),
-                Err(error) => {
-                    working.set(false);
-                    message.set(Some(error.message()));
-                    if let Some(password) = password.get_untracked() {
-                        password.set_value("");
-                    }
-                    set_focus(password.get_untracked());
-                }
-            }
+        submission.send(async move {
+            api::sign_in(&body).await.inspect_err(|_| reset_password_field(password))?;
+            leave_sign_in_page();
+            Ok(())
         });
     };
     // Browsers ignore `autofocus` after the page has loaded.
     Effect::new(move || set_focus(user.get()));
-    let problem = move || message.get().map(|message| error_message(&message));
     view! {
         <form class="sheet-form sign-in-form" method="post" on:submit=submit aria-label="Sign in">
             <label>
@@ -148,14 +134,14 @@ fn password_form() -> impl IntoView {
                     data-testid="sign-in-password"
                 />
             </label>
-            <div id="sign-in-said" role="alert" data-testid="sign-in-said">{dynamic(problem)}</div>
+            <div id="sign-in-said" role="alert" data-testid="sign-in-said">{submission.error_view()}</div>
             <button
                 type="submit"
                 class="button solid"
                 data-testid="sign-in-button"
-                aria-disabled=move || working.get().to_string()
+                aria-disabled=move || submission.is_running.get().to_string()
             >
-                {dynamic(move || if working.get() { "Signing in…" } else { "Sign in" })}
+                {dynamic(move || if submission.is_running.get() { "Signing in…" } else { "Sign in" })}
             </button>
         </form>
     }

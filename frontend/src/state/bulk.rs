@@ -120,7 +120,7 @@ impl BulkJobs {
         spawn_local(async move {
             match api::stop_bulk(&cluster, &digest).await {
                 Ok(progress) => self.update_job(&digest, |job| job.progress.state = progress.state),
-                Err(error) => self.toasts.show_message(Level::Warn, error.message()),
+                Err(error) => self.toasts.show_error(&error),
             }
         });
     }
@@ -193,7 +193,7 @@ impl BulkJobs {
         let dialog_digest = digest.clone();
         let show = Callback::new(move |()| self.open.set(Some(BulkSheet::Job(dialog_digest.clone()))));
         let message = job.connection_error.clone().unwrap_or_else(|| text::bulk_toast(progress));
-        let toast = self.toasts.show_with_action(level, message, ("Show", show));
+        let toast = self.toasts.show(level, message, Some(("Show", show)));
         self.update_job(&digest, |job| job.toast = Some(toast));
     }
 }

@@ -7,7 +7,6 @@ use zooscope_protocol::history::{
     ContentionBy, ContentionMap, ContentionRow, HistoryStep, Incident, RecordingGap,
 };
 
-use crate::format::Level;
 use crate::router::{MOMENT, Page, Router, SPAN, UrlOption};
 use crate::state::{Clock, Toasts};
 use crate::timeline::{DAY_MS, HOUR_MS, TimeRange};
@@ -184,8 +183,8 @@ impl History {
             };
             match api::history_step(&route.cluster, at, forward, lock).await {
                 Ok(HistoryStep { at: Some(at) }) => self.open(at),
-                Ok(_) => self.toasts.show_message(Level::Ok, text::no_further_change(forward).to_owned()),
-                Err(error) => self.toasts.show_message(Level::Warn, error.message()),
+                Ok(_) => self.toasts.show_success(text::no_further_change(forward)),
+                Err(error) => self.toasts.show_error(&error),
             }
         });
     }

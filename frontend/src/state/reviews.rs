@@ -209,7 +209,7 @@ impl Reviews {
         let (title, body) = match stage {
             Stage::Finished(ExecutionResult { outcome, refusal, .. }) => match outcome {
                 Outcome::Done => {
-                    return self.toasts.show_message(Level::Ok, text::result_message(action, &target));
+                    return self.toasts.show_success(text::result_message(action, &target));
                 }
                 Outcome::Refused => (unchanged, refusal.map(|refusal| refusal.detail).unwrap_or_default()),
                 Outcome::Unknown => (unknown, text::OUTCOME_UNKNOWN_BODY.to_owned()),

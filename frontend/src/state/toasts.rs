@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 
+use crate::api::ApiError;
 use crate::format::Level;
 
 const MAX_TOASTS: usize = 4;
@@ -30,12 +31,16 @@ impl Toasts {
         self.show(level, message, None);
     }
 
-    /// Returns the ID for [`Toasts::dismiss`].
-    pub(crate) fn show_with_action(self, level: Level, message: String, action: ToastAction) -> u32 {
-        self.show(level, message, Some(action))
+    pub(crate) fn show_success(self, message: impl Into<String>) {
+        self.show(Level::Ok, message.into(), None);
     }
 
-    fn show(self, level: Level, message: String, action: Option<ToastAction>) -> u32 {
+    pub(crate) fn show_error(self, error: &ApiError) {
+        self.show(Level::Warn, error.message(), None);
+    }
+
+    /// Returns the ID for [`Toasts::dismiss`].
+    pub(crate) fn show(self, level: Level, message: String, action: Option<ToastAction>) -> u32 {
         let seconds = if action.is_some() { 20 } else { 6 };
         let id = self.next.get_value();
         self.next.set_value(id.wrapping_add(1));
