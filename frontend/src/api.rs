@@ -7,14 +7,14 @@ use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
     ApprovalBody, ApprovalDecision, ApprovalRequired, AuditAction, AuditPage, CSRF_HEADER, ExecuteRequest,
-    FreezeBody, LoginMethod, LoginRequest, PermissionsBody, PlanBody, Problem, SignInSession, StepUpRequest,
-    UserBody, ZnodeValue,
+    FreezeBody, LoginMethod, LoginRequest, PermissionsBody, PlanBody, Problem, RecipesBody, SignInSession,
+    StepUpRequest, UserBody, ZnodeValue,
 };
 use zooscope_protocol::bulk::{BulkPlanBody, BulkProgress, BulkRequest};
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, HistoryStep, IncidentPage, LockTimeline, MuteRequest, RecordedPeriod,
 };
-use zooscope_protocol::recipe::{BuiltInRecipe, RecipeTrial};
+use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Action, Declaration, Node, RefusalCode, Timestamp, ZnodePath};
 
@@ -23,6 +23,11 @@ use crate::router::{encode, redirect_to_sign_in, site_url};
 use crate::timeline::TimeRange;
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
+
+const RECIPES: &str = "/api/v1/recipes";
+const AUDIT: &str = "/api/v1/audit";
+const LOGIN: &str = "/api/v1/login";
+const SIGN_INS: &str = "/api/v1/sign-ins";
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ApiError {
@@ -239,8 +244,6 @@ pub(crate) async fn end_other_sign_ins() -> Result<()> {
     send("POST", &format!("{SIGN_INS}/end-others"), None).await.map(drop)
 }
 
-const SIGN_INS: &str = "/api/v1/sign-ins";
-
 pub(crate) async fn freeze(body: &FreezeBody) -> Result<UserBody> {
     post("/api/v1/freeze", body).await
 }
@@ -259,17 +262,7 @@ pub(crate) async fn decide(id: &str, approve: bool, body: &ApprovalDecision) -> 
     post(&format!("/api/v1/approvals/{}/{verb}", encode(id, false)), body).await
 }
 
-const LOGIN: &str = "/api/v1/login";
-
-#[derive(Clone, Debug, Default, PartialEq, serde::Deserialize)]
-pub(crate) struct Recipes {
-    pub(crate) known: Vec<BuiltInRecipe>,
-    pub(crate) declared: Vec<Declaration>,
-    /// Names of the declarations that were saved in the console, not in the configuration.
-    pub(crate) kept: Vec<String>,
-}
-
-pub(crate) async fn recipes() -> Result<Recipes> {
+pub(crate) async fn recipes() -> Result<RecipesBody> {
     get(RECIPES).await
 }
 
@@ -278,12 +271,8 @@ pub(crate) async fn try_recipe(cluster: &str, declaration: &Declaration) -> Resu
 }
 
 pub(crate) async fn save_recipe(declaration: &Declaration, instead_of: Option<&str>) -> Result<()> {
-    let body = to_json(declaration)?;
-    let result = match instead_of {
-        None => send("POST", RECIPES, Some(&body)).await,
-        Some(name) => send("PUT", &recipe_url(name), Some(&body)).await,
-    };
-    result.map(drop)
+    let (method, url) = instead_of.map_or(("POST", RECIPES.to_owned()), |name| ("PUT", recipe_url(name)));
+    send(method, &url, Some(&to_json(declaration)?)).await.map(drop)
 }
 
 pub(crate) async fn remove_recipe(name: &str) -> Result<()> {
@@ -304,10 +293,6 @@ pub(crate) fn audit_export_url(format: &str, filters: &str) -> String {
     site_url(&format!("{AUDIT}/export?format={format}{filters}"))
 }
 
-const AUDIT: &str = "/api/v1/audit";
-
-const RECIPES: &str = "/api/v1/recipes";
-
 fn recipe_url(name: &str) -> String {
     format!("{RECIPES}/{}", encode(name, false))
 }
@@ -321,7 +306,7 @@ pub(crate) fn new_idempotency_key() -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn cluster_url(cluster: &str) -> String {
+pub(crate) fn cluster_url(cluster: &str) -> String {
     format!("/api/v1/clusters/{}", encode(cluster, false))
 }
 
@@ -387,8 +372,5 @@ async fn fetch(method: &str, url: &str, body: Option<&str>, accept: &str) -> Res
 }
 
 fn js_error_message(error: &JsValue) -> String {
-    js_sys::Reflect::get(error, &JsValue::from_str("message"))
-        .ok()
-        .and_then(|message| message.as_string())
-        .unwrap_or_else(|| "?".to_owned())
+    error.dyn_ref::<js_sys::Error>().map_or_else(|| "?".to_owned(), |error| error.message().into())
 }

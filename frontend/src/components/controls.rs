@@ -9,7 +9,7 @@ use wasm_bindgen_futures::{JsFuture, spawn_local};
 use crate::browser::{open_dialog, set_focus};
 use crate::components::{Icon, dynamic, icon};
 use crate::router::{Router, UrlOption, encode, site_url};
-use crate::text;
+use crate::{api, text};
 
 /// Bound to a query parameter.
 #[component]
@@ -220,10 +220,7 @@ pub(crate) fn CopyButton(
         spawn_local(async move {
             if write_clipboard(&value).await {
                 copied.set(true);
-                let reset = move || {
-                    let _ = copied.try_set(false);
-                };
-                set_timeout(reset, Duration::from_millis(1_200));
+                set_timeout(move || _ = copied.try_set(false), Duration::from_millis(1_200));
             }
         });
     };
@@ -240,12 +237,7 @@ pub(crate) fn CopyButton(
 pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
     let origin = window().location().origin().unwrap_or_default();
     let cluster = expect_context::<Router>().route_untracked().map(|route| route.cluster).unwrap_or_default();
-    let node = format!(
-        "{origin}{}/{}/node?path={}",
-        site_url("/api/v1/clusters"),
-        encode(&cluster, false),
-        encode(path, true)
-    );
+    let node = format!("{origin}{}/node?path={}", site_url(&api::cluster_url(&cluster)), encode(path, true));
     let button = |name: &'static str, what: &'static str, value: String| {
         view! { <span class="copy-of">{name} <CopyButton value what/></span> }
     };
@@ -268,7 +260,7 @@ pub(crate) async fn write_clipboard(value: &str) -> bool {
     if has_clipboard && window().is_secure_context() {
         return JsFuture::from(window().navigator().clipboard().write_text(value)).await.is_ok();
     }
-    let Some(field) = document().create_element("textarea").ok() else { return false };
+    let Ok(field) = document().create_element("textarea") else { return false };
     let field: web_sys::HtmlTextAreaElement = field.unchecked_into();
     field.set_value(value);
     field.set_class_name("hidden-label");

@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Declaration;
+use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
 
 use crate::components::{dynamic, footnote, level_mark, prose, section, skeleton};
@@ -12,11 +13,9 @@ use crate::router::Router;
 use crate::state::{ClusterState, Toasts};
 use crate::{api, text};
 
-type RecipesSignal = RwSignal<Option<Result<api::Recipes, String>>>;
-
 #[component]
 pub(crate) fn Recipes() -> impl IntoView {
-    let recipes_result: RecipesSignal = RwSignal::new(None);
+    let recipes_result = RwSignal::new(None::<Result<RecipesBody, String>>);
     let load = move || {
         spawn_local(async move {
             let response = api::recipes().await.map_err(|error| error.message());

@@ -23,8 +23,9 @@ use zooscope_protocol::{
     View,
 };
 
+use crate::api;
 use crate::connection_status::reconnect_delay_ms;
-use crate::router::{encode, site_url};
+use crate::router::site_url;
 use crate::state::{Clock, browser_time_ms};
 
 const SUBPROTOCOL: &str = "zooscope.v1";
@@ -99,8 +100,7 @@ impl Stream {
         let location = window().location();
         let scheme = if location.protocol().is_ok_and(|scheme| scheme == "https:") { "wss" } else { "ws" };
         let host = location.host().unwrap_or_default();
-        let url =
-            format!("{scheme}://{host}{}/{}/stream", site_url("/api/v1/clusters"), encode(cluster, false));
+        let url = format!("{scheme}://{host}{}/stream", site_url(&api::cluster_url(cluster)));
         if self.inner.with_value(|inner| inner.url.set(url).is_ok()) {
             self.open_socket();
             self.watch_network();
@@ -128,18 +128,18 @@ impl Stream {
     }
 
     pub(crate) fn with<T>(self, id: SubscriptionId, read: impl FnOnce(Option<&Content>) -> T) -> T {
-        self.inner.with_value(|inner| {
-            let signals = inner.subscriptions.borrow().get(&id).cloned();
-            if let Some(signals) = signals {
-                signals.changed.track();
-            }
-            read(inner.replica.borrow().content(id))
-        })
+        if let Some(signals) = self.signals(id) {
+            signals.changed.track();
+        }
+        self.inner.with_value(|inner| read(inner.replica.borrow().content(id)))
     }
 
     pub(crate) fn refusal(self, id: SubscriptionId) -> Option<String> {
-        let signals = self.inner.with_value(|inner| inner.subscriptions.borrow().get(&id).cloned());
-        signals.and_then(|signals| signals.refusal.get())
+        self.signals(id)?.refusal.get()
+    }
+
+    fn signals(self, id: SubscriptionId) -> Option<SubscriptionSignals> {
+        self.inner.with_value(|inner| inner.subscriptions.borrow().get(&id).cloned())
     }
 
     pub(crate) fn has_content(self, id: SubscriptionId) -> bool {
@@ -162,18 +162,18 @@ impl Stream {
     }
 
     fn open_socket(self) {
-        let socket = self.inner.with_value(|inner| {
+        let opened = self.inner.with_value(|inner| {
             inner.close_socket();
             inner.last_event_at.set(js_sys::Date::now());
             let socket = WebSocket::new_with_str(inner.url.get()?, SUBPROTOCOL).ok()?;
             socket.set_binary_type(web_sys::BinaryType::Arraybuffer);
             let listener = inner.listener.get_or_init(|| Closure::new(move |event| self.handle(&event)));
             set_listener(&socket, Some(listener.as_ref().unchecked_ref()));
-            Some(socket)
+            inner.socket.replace(Some(socket));
+            Some(())
         });
-        match socket {
-            Some(socket) => self.inner.with_value(|inner| *inner.socket.borrow_mut() = Some(socket)),
-            None => self.handle_loss(),
+        if opened.is_none() {
+            self.handle_loss();
         }
     }
 
@@ -200,11 +200,8 @@ impl Stream {
             inner.close_socket();
             inner.failed_attempts.replace(inner.failed_attempts.get().saturating_add(1))
         });
-        self.set_state(if window().navigator().on_line() {
-            ConnectionState::Lost
-        } else {
-            ConnectionState::Offline
-        });
+        let is_online = window().navigator().on_line();
+        self.set_state(if is_online { ConnectionState::Lost } else { ConnectionState::Offline });
         self.connection_losses.update(|count| *count = count.wrapping_add(1));
         self.retry_after(reconnect_delay_ms(attempt, js_sys::Math::random()));
     }
@@ -266,8 +263,7 @@ impl Stream {
                 self.permissions_version.maybe_update(|current| std::mem::replace(current, notice) != notice);
             }
             Received::Other(ServerFrame::Refused { id: Some(id), detail, .. }) => {
-                let signals = self.inner.with_value(|inner| inner.subscriptions.borrow().get(&id).cloned());
-                if let Some(signals) = signals {
+                if let Some(signals) = self.signals(id) {
                     signals.refusal.set(Some(detail));
                 }
             }
