@@ -18,14 +18,14 @@ use crate::app::time_bar::TimeBar;
 use crate::app::top_bar::TopBar;
 use crate::browser::find_element;
 use crate::components::{
-    Icon, ToastList, bulk_dialog, dynamic, empty_state, error_state, frame_class, hatch_pattern, icon,
+    Icon, ToastList, bulk_dialog, dynamic, empty_state, error_state, frame_class, hatch_pattern,
     review_dialog, skeleton,
 };
 use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
 use crate::state::{
     BulkJobs, Clock, ClusterState, ConnectionState, CurrentUser, History, Permissions, Reviews, Stream,
-    Theme, Toasts, theme,
+    Toasts, theme,
 };
 use crate::{api, pages, text};
 
@@ -95,7 +95,11 @@ fn App() -> impl IntoView {
     connect_or_redirect(router, stream, error);
     update_document_title(router);
     notify_version_change(stream);
-    resume_bulks(stream, bulk_jobs, cluster_name);
+    Effect::new(move || {
+        if stream.connection.get() == ConnectionState::Open && !cluster_name.read().is_empty() {
+            bulk_jobs.resume(cluster_name.get());
+        }
+    });
 
     // Redraw the whole page when the cluster changes.
     let page = Memo::new(move |_| {
@@ -103,15 +107,14 @@ fn App() -> impl IntoView {
         route.map(|route| (route.cluster, route.page.list_page()))
     });
     let known_clusters = fetch_clusters_on_failure(stream);
-    let unknown_cluster = move || {
+    let unknown_cluster = Memo::new(move |_| {
         let cluster_name = cluster_name.get();
         let known = stream.server.read().as_ref().map(|server| server.clusters.clone());
         let known = known.or_else(|| known_clusters.get())?;
         (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
             format!("There is no cluster “{cluster_name}”. Available clusters: {}.", known.join(", "))
         })
-    };
-    let unknown_cluster = Memo::new(move |_| unknown_cluster());
+    });
     let content = move || match (unknown_cluster.get(), page.get()) {
         (Some(message), _) => error_state("Cluster not found", message),
         (None, Some((_, page))) => page_view(&page),
@@ -174,8 +177,7 @@ fn connect_or_redirect(router: Router, stream: Stream, error_message: RwSignal<O
         spawn_local(async move {
             match api::clusters().await {
                 Ok(names) => {
-                    let at_start = is_at("/");
-                    if let Some(first) = names.first().filter(|_| at_start) {
+                    if let Some(first) = names.first().filter(|_| is_at("/")) {
                         router.replace(Route::new(first, Page::Overview));
                     }
                 }
@@ -215,52 +217,13 @@ fn notify_version_change(stream: Stream) {
     });
 }
 
-fn resume_bulks(stream: Stream, bulk_jobs: BulkJobs, cluster: Memo<String>) {
-    Effect::new(move || {
-        let cluster = cluster.get();
-        if stream.connection.get() == ConnectionState::Open && !cluster.is_empty() {
-            bulk_jobs.resume(cluster);
-        }
-    });
-}
-
 fn update_document_title(router: Router) {
     Effect::new(move || {
-        let title = match router.route() {
-            Some(route) => {
-                let page = match &route.page {
-                    Page::Lock(path) | Page::Queue(path) | Page::Tree(Some(path)) | Page::Session(path) => {
-                        path
-                    }
-                    page => page.name(),
-                };
-                format!("{page} · {} · Zooscope", route.cluster)
-            }
-            None => "Zooscope".to_owned(),
+        let Some(route) = router.route() else { return document().set_title("Zooscope") };
+        let page = match &route.page {
+            Page::Lock(path) | Page::Queue(path) | Page::Tree(Some(path)) | Page::Session(path) => path,
+            page => page.name(),
         };
-        document().set_title(&title);
+        document().set_title(&format!("{page} · {} · Zooscope", route.cluster));
     });
-}
-
-#[component]
-fn ThemeButton() -> impl IntoView {
-    let theme = expect_context::<RwSignal<Theme>>();
-    let symbol = move || match theme.get() {
-        Theme::System => icon(Icon::SYSTEM),
-        Theme::Dark => icon(Icon::DARK),
-        Theme::Light => icon(Icon::LIGHT),
-    };
-    let label = move || text::theme(theme.get().name());
-    view! {
-        <button
-            type="button"
-            class="icon-button"
-            data-testid="theme-button"
-            title=label
-            aria-label=label
-            on:click=move |_| theme.update(|theme| *theme = theme.next())
-        >
-            {dynamic(symbol)}
-        </button>
-    }
 }

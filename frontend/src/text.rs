@@ -76,14 +76,6 @@ pub const OUTCOME_UNKNOWN_BODY: &str = "The connection was lost during the actio
 pub const CONSOLE_RESTARTED: &str =
     "The console has restarted in the meantime. The audit log will show the result.";
 
-pub fn theme(now: &str) -> String {
-    format!("Theme: {now}. Click to change")
-}
-
-pub fn moment(here: &str, utc: &str) -> String {
-    format!("{here} here\n{utc} UTC")
-}
-
 pub fn skew(millis: i64) -> String {
     let direction = if millis > 0 { "behind" } else { "ahead of" };
     format!(

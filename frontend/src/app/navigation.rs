@@ -78,12 +78,8 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let group = |name: &'static str| view! { <p class="rail-group">{name}</p> };
     let znodes = move || {
         let is_live = matches!(cluster.status.get(), ConnectionStatus::Live(_));
-        cluster
-            .info
-            .read()
-            .as_ref()
-            .filter(|_| is_live)
-            .map(|info| text::many(info.znodes, "znode", "znodes"))
+        let count = cluster.info.read().as_ref()?.znodes;
+        is_live.then(|| text::many(count, "znode", "znodes"))
     };
     let server = move || cluster.info.read().as_ref().and_then(|info| info.server_version.clone());
     let version = move || stream.server.read().as_ref().map(|server| format!("Zooscope {}", server.version));

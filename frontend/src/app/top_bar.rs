@@ -5,14 +5,13 @@ use zooscope_protocol::search::SearchMatch;
 use zooscope_protocol::view::{LockList, QueueList, SessionList};
 use zooscope_protocol::{Lock, Queue, View};
 
-use crate::app::ThemeButton;
 use crate::app::freeze::FreezeDialogState;
 use crate::app::user_menu::UserMenu;
 use crate::browser::set_focus;
 use crate::components::{CopyButton, EnvironmentLabel, Icon, dynamic, icon, path_text};
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, History, Stream, ZnodeSearch, use_view};
+use crate::state::{ClusterState, History, Stream, Theme, ZnodeSearch, use_view};
 use crate::text;
 
 /// Smaller differences between the clocks are not shown.
@@ -74,6 +73,29 @@ fn RewindButton() -> impl IntoView {
             on:click=press
         >
             {icon(Icon::HISTORY)} <span class="rewind-label">"Rewind"</span>
+        </button>
+    }
+}
+
+#[component]
+fn ThemeButton() -> impl IntoView {
+    let theme = expect_context::<RwSignal<Theme>>();
+    let symbol = move || match theme.get() {
+        Theme::System => icon(Icon::SYSTEM),
+        Theme::Dark => icon(Icon::DARK),
+        Theme::Light => icon(Icon::LIGHT),
+    };
+    let label = move || format!("Theme: {}. Click to change", theme.get().name());
+    view! {
+        <button
+            type="button"
+            class="icon-button"
+            data-testid="theme-button"
+            title=label
+            aria-label=label
+            on:click=move |_| theme.update(|theme| *theme = theme.next())
+        >
+            {dynamic(symbol)}
         </button>
     }
 }
@@ -166,17 +188,16 @@ fn GlobalSearch() -> impl IntoView {
     let selected = RwSignal::new(0_usize);
     let open = RwSignal::new(false);
     let input = NodeRef::<leptos::html::Input>::new();
-    let search = move |view: fn(String) -> Option<View>| {
+    let search = move |view: fn(String) -> View| {
         use_view(move || {
             let query = Some(query.read().trim().to_owned()).filter(|query| !query.is_empty())?;
-            Some((router.cluster(), view(query)?))
+            Some((router.cluster(), view(query)))
         })
     };
-    let locks =
-        search(|query| Some(View::Locks { query, sort: Default::default(), limit: MAX_RESULTS_PER_KIND }));
+    let locks = search(|query| View::Locks { query, sort: Default::default(), limit: MAX_RESULTS_PER_KIND });
     let queues =
-        search(|query| Some(View::Queues { query, sort: Default::default(), limit: MAX_RESULTS_PER_KIND }));
-    let sessions = search(|query| Some(View::Sessions { query, limit: MAX_RESULTS_PER_KIND }));
+        search(|query| View::Queues { query, sort: Default::default(), limit: MAX_RESULTS_PER_KIND });
+    let sessions = search(|query| View::Sessions { query, limit: MAX_RESULTS_PER_KIND });
     let znodes = ZnodeSearch::follow(
         move || (router.cluster(), query.read().trim().to_owned()),
         MAX_RESULTS_PER_KIND as usize,

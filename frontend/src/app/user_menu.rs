@@ -10,8 +10,8 @@ use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
 use crate::browser::{is_inside, set_focus};
 use crate::components::{Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form};
 use crate::format::{browser_name, format_duration};
-use crate::router::{Page, Router};
-use crate::state::{CurrentUser, Toasts, sign_out};
+use crate::router::{Page, Router, sign_in_url};
+use crate::state::{CurrentUser, Toasts};
 use crate::{api, text};
 
 #[component]
@@ -95,8 +95,9 @@ fn menu_panel(
     let disabled_reason = freeze_disabled_reason(!frozen);
     let press_sign_out = move |_| {
         spawn_local(async move {
-            if let Err(error) = sign_out().await {
-                toasts.show_error(&error);
+            match api::sign_out().await {
+                Ok(()) => drop(window().location().replace(&sign_in_url(None))),
+                Err(error) => toasts.show_error(&error),
             }
         });
     };

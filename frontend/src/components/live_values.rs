@@ -72,7 +72,7 @@ pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
 
 pub(crate) fn local_and_utc(moment: Timestamp) -> String {
     let local = format_timestamp(moment.0, utc_offset_minutes(moment));
-    text::moment(&local, &format_timestamp(moment.0, 0))
+    format!("{local} here\n{} UTC", format_timestamp(moment.0, 0))
 }
 
 /// `03:12:40`

@@ -12,7 +12,7 @@ use crate::components::{
     identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc, path_text,
     plan_details, prose, skeleton,
 };
-use crate::format::Level;
+use crate::format::{Level, json_name};
 use crate::router::{Page, Route, Router};
 use crate::state::{CurrentUser, Reviews, Toasts, use_view};
 use crate::{api, text};
@@ -134,7 +134,7 @@ pub(crate) fn Card(
                 node_ref=card
                 data-testid="approval"
                 data-id=original.id.clone()
-                data-state=move || text::approval_state(state())
+                data-state=move || json_name(&state())
                 aria-label=format!("{}: {subject}", text::request_title(action))
             >
                 <header class="request-head">
@@ -170,7 +170,7 @@ fn state_chip(state: ApprovalState) -> impl IntoView {
         ApprovalState::Approved => Level::Ok,
         ApprovalState::Rejected => Level::Warn,
     };
-    view! { <span class=format!("request-chip {}", level_class(level))>{level_mark(level)} {text::approval_state(state)}</span> }
+    view! { <span class=format!("request-chip {}", level_class(level))>{level_mark(level)} {json_name(&state)}</span> }
 }
 
 fn decision_text(request: &ApprovalBody) -> Option<impl IntoView + use<>> {

@@ -7,7 +7,6 @@ use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::bulk::{BulkProgress, BulkRequest, BulkResult};
 use zooscope_protocol::{RefusalCode, ZnodePath};
 
-use crate::api::ApiError;
 use crate::format::Level;
 use crate::state::Toasts;
 use crate::{api, text};
@@ -58,8 +57,7 @@ impl BulkJobs {
     }
 
     pub(crate) fn track(self, cluster: String, progress: BulkProgress) {
-        let digest = progress.digest.clone();
-        self.open.set(Some(BulkSheet::Job(digest.clone())));
+        self.open.set(Some(BulkSheet::Job(progress.digest.clone())));
         self.add(cluster, progress);
     }
 
@@ -73,9 +71,7 @@ impl BulkJobs {
                     continue;
                 }
                 self.add(cluster.clone(), progress);
-                if let Some(job) = untrack(|| self.job(&digest)) {
-                    self.notify(&job);
-                }
+                self.notify(&digest);
             }
         });
     }
@@ -111,7 +107,7 @@ impl BulkJobs {
             && !job.progress.is_finished()
             && job.connection_error.is_none()
         {
-            self.notify(&job);
+            self.notify(&digest);
         }
     }
 
@@ -126,11 +122,9 @@ impl BulkJobs {
     }
 
     fn update_job(self, digest: &str, change: impl FnOnce(&mut BulkJob)) {
-        self.jobs.update(|jobs| {
-            if let Some(job) = jobs.iter_mut().find(|job| job.progress.digest == digest) {
-                change(job);
-            }
-        });
+        if let Some(job) = self.jobs.write().iter_mut().find(|job| job.progress.digest == digest) {
+            change(job);
+        }
     }
 
     fn poll(self, cluster: String, digest: String, after: u32) {
@@ -139,7 +133,7 @@ impl BulkJobs {
             // The job was dropped from the list.
             let Some(job) = untrack(|| self.job(&digest)) else { return };
             let (after, wait) = match response {
-                Ok(progress) => {
+                Ok(mut progress) => {
                     let reported = progress.count.saturating_sub(progress.left);
                     let next_page = progress.next.filter(|_| job.results.len() < MAX_RESULTS);
                     let next = next_page.unwrap_or(reported);
@@ -150,7 +144,6 @@ impl BulkJobs {
                     };
                     self.update_job(&digest, |job| {
                         job.connection_error = None;
-                        let mut progress = progress;
                         let room = MAX_RESULTS.saturating_sub(job.results.len());
                         job.results.extend(progress.results.drain(..).take(room));
                         job.progress = progress;
@@ -159,51 +152,38 @@ impl BulkJobs {
                 }
                 Err(error) => {
                     let is_unknown = error.code() == Some(RefusalCode::UnknownPlan);
-                    let message = polling_error(&error, is_unknown);
+                    let message = match error.code() {
+                        _ if is_unknown => text::BULK_JOB_UNKNOWN.to_owned(),
+                        Some(_) => format!("{} Trying again.", error.message()),
+                        None => "Connection lost. Trying again.".to_owned(),
+                    };
                     self.update_job(&digest, |job| job.connection_error = Some(message));
                     (after, (!is_unknown).then_some(RETRY_INTERVAL))
                 }
             };
             match wait {
                 Some(wait) => set_timeout(move || self.poll(cluster, digest, after), wait),
-                None => self.finished(&digest),
+                None if self.open.get_untracked() == Some(BulkSheet::Job(digest.clone())) => {}
+                None => self.notify(&digest),
             }
         });
     }
 
-    fn finished(self, digest: &str) {
-        let dialog = self.open.with_untracked(|open| *open == Some(BulkSheet::Job(digest.to_owned())));
-        if let Some(job) = untrack(|| self.job(digest))
-            && !dialog
-        {
-            self.notify(&job);
-        }
-    }
-
-    fn notify(self, job: &BulkJob) {
+    fn notify(self, digest: &str) {
+        let Some(job) = untrack(|| self.job(digest)) else { return };
         if let Some(old_toast) = job.toast {
             self.toasts.dismiss(old_toast);
         }
-        let (progress, digest) = (&job.progress, job.progress.digest.clone());
+        let progress = &job.progress;
         let level = match progress.is_finished() {
             false => Level::Watch,
             true if progress.done == progress.count => Level::Ok,
             true => Level::Warn,
         };
-        let dialog_digest = digest.clone();
+        let dialog_digest = digest.to_owned();
         let show = Callback::new(move |()| self.open.set(Some(BulkSheet::Job(dialog_digest.clone()))));
         let message = job.connection_error.clone().unwrap_or_else(|| text::bulk_toast(progress));
         let toast = self.toasts.show(level, message, Some(("Show", show)));
-        self.update_job(&digest, |job| job.toast = Some(toast));
-    }
-}
-
-fn polling_error(error: &ApiError, is_unknown: bool) -> String {
-    if is_unknown {
-        text::BULK_JOB_UNKNOWN.to_owned()
-    } else if error.code().is_none() {
-        "Connection lost. Trying again.".to_owned()
-    } else {
-        format!("{} Trying again.", error.message())
+        self.update_job(digest, |job| job.toast = Some(toast));
     }
 }

@@ -7,7 +7,6 @@ use zooscope_protocol::api::{ApprovalBody, ApprovalState, UserBody};
 
 use crate::api;
 use crate::api::ApiError;
-use crate::router::sign_in_url;
 use crate::state::{Clock, ConnectionState, Stream, browser_time_ms};
 
 #[derive(Clone, Copy)]
@@ -48,7 +47,7 @@ impl CurrentUser {
         user
     }
 
-    pub(crate) fn refresh(self) {
+    fn refresh(self) {
         spawn_local(async move {
             if let Ok(session) = api::session().await {
                 self.set_session(session);
@@ -58,28 +57,24 @@ impl CurrentUser {
     }
 
     pub(crate) fn set_session(self, session: UserBody) {
-        let _ = self.received_at.try_set(browser_time_ms());
-        let _ = self.session.try_set(Some(session));
-        let _ = self.version.try_update(|version| *version += 1);
+        self.received_at.set(browser_time_ms());
+        self.session.set(Some(session));
+        self.version.update(|version| *version += 1);
     }
 
     pub(crate) async fn refresh_approvals(self) {
         let response = api::approvals().await;
         // Keep the old list while the console is unreachable.
-        let keep_old = response.is_err()
-            && self.approvals.try_with_untracked(|current| matches!(current, Some(Ok(_)))) == Some(true);
+        let keep_old = self.approvals.with_untracked(|old| {
+            matches!((old, &response), (Some(Ok(_)), Err(_))) || old.as_ref() == Some(&response)
+        });
         if !keep_old {
-            let _ = self.approvals.try_maybe_update(|current| {
-                let response = Some(response);
-                let differs = *current != response;
-                *current = response;
-                (differs, ())
-            });
+            self.approvals.set(Some(response));
         }
     }
 
     pub(crate) fn update_approval(self, request: ApprovalBody) {
-        let _ = self.approvals.try_update(|current| {
+        self.approvals.update(|current| {
             if let Some(Ok(requests)) = current {
                 requests.retain(|current| current.id != request.id);
                 requests.insert(0, request);
@@ -147,10 +142,4 @@ impl CurrentUser {
         };
         requests.iter().filter(|request| !request.changed).filter(is_pending).count()
     }
-}
-
-pub(crate) async fn sign_out() -> Result<(), ApiError> {
-    api::sign_out().await?;
-    let _ = window().location().replace(&sign_in_url(None));
-    Ok(())
 }

@@ -59,11 +59,8 @@ pub fn blocked_time(millis: u64) -> String {
 pub fn worst_hold(hold: &WorstHold) -> String {
     let length = format_duration(hold.span.0.millis_until(hold.span.1));
     let clients = many(hold.waiters as u64, "client", "clients");
-    if hold.is_over {
-        format!("{} held this lock for {length} while {clients} waited", hold.client)
-    } else {
-        format!("{} has held this lock for {length} while {clients} waited", hold.client)
-    }
+    let verb = if hold.is_over { "held" } else { "has held" };
+    format!("{} {verb} this lock for {length} while {clients} waited", hold.client)
 }
 
 pub fn contender_end(end: ContenderEnd) -> &'static str {

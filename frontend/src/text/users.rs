@@ -85,14 +85,6 @@ pub fn environment_hint(environment: &Environment) -> String {
     }
 }
 
-pub fn approval_state(state: ApprovalState) -> &'static str {
-    match state {
-        ApprovalState::Waiting => "waiting",
-        ApprovalState::Approved => "approved",
-        ApprovalState::Rejected => "rejected",
-    }
-}
-
 pub fn decision(request: &ApprovalBody) -> Option<String> {
     let by = request.decided_by.as_deref()?;
     let did = if request.state == ApprovalState::Rejected { "rejected" } else { "approved" };

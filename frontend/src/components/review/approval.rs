@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::api::{ApprovalBody, ApprovalState};
 
 use crate::components::{ConfirmFields, CopyButton, countdown, level_class, level_mark, prose};
-use crate::format::Level;
+use crate::format::{Level, json_name};
 use crate::router::{Page, Route};
 use crate::state::{CurrentUser, Review, Stage};
 use crate::text;
@@ -68,7 +68,7 @@ pub(crate) fn approval_status(request: &ApprovalBody) -> impl IntoView + use<> {
             class=format!("request-state {}", level_class(level))
             role="status"
             data-testid="plan-request"
-            data-state=text::approval_state(request.state)
+            data-state=json_name(&request.state)
             data-id=request.id.clone()
         >
             <p class="strong">{level_mark(level)} " " {title}</p>
