@@ -91,15 +91,13 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
     if cluster.is_stale() {
         class.push_str(" stale");
     }
-    cluster.info.with(|info| {
-        let environment = info.as_ref().map(|info| &info.environment);
-        if let Some(environment) = environment.filter(|environment| text::environment(environment).is_some())
-        {
-            class.push_str(&format!(" in-environment env-{}", json_name(&environment.colour)));
-            if environment.production {
-                class.push_str(" in-production");
-            }
+    if let Some(info) = &*cluster.info.read()
+        && text::environment(&info.environment).is_some()
+    {
+        class.push_str(&format!(" in-environment env-{}", json_name(&info.environment.colour)));
+        if info.environment.production {
+            class.push_str(" in-production");
         }
-    });
+    }
     class
 }

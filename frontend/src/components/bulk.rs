@@ -71,11 +71,8 @@ fn review_bulk(review: BulkReview) -> AnyView {
         key.set_value(api::new_idempotency_key());
         spawn_local(async move {
             let Some(review) = review.try_get_value() else { return };
-            let next = match api::plan_bulk(&review.cluster, &review.request).await {
-                Ok(plan) => Stage::Ready(plan),
-                Err(error) => Stage::Refused(error),
-            };
-            let _ = stage.try_set(next);
+            let response = api::plan_bulk(&review.cluster, &review.request).await;
+            let _ = stage.try_set(response.map_or_else(Stage::Refused, Stage::Ready));
         });
     };
     plan();
@@ -210,9 +207,8 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
 fn bulk_progress(digest: String) -> AnyView {
     let jobs = expect_context::<BulkJobs>();
     let close = move || jobs.close();
-    let (at, known) = (digest.clone(), jobs.job(&digest));
-    let Some(known) = known else { return ().into_any() };
-    let run = Memo::new(move |_| jobs.job(&at));
+    let Some(known) = jobs.job(&digest) else { return ().into_any() };
+    let run = Memo::new(move |_| jobs.job(&digest));
     let title = text::bulk_title(&known.progress.action);
     let path = known.progress.subject.to_string();
     let count = known.progress.count;

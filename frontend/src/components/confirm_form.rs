@@ -118,10 +118,8 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
     let ConfirmForm { dialog, fields, requirements, disabled_reason, fixed, locked, .. } = form;
     let ConfirmFields { reason, ticket, confirmation } = fields;
     let ticket_pattern = Memo::new(move |_| {
-        requirements.with(|requirements| {
-            let (requirements, _) = requirements.as_ref()?;
-            (!requirements.tickets.is_empty()).then(|| requirements.tickets.join(" and "))
-        })
+        let tickets = requirements.get()?.0.tickets;
+        (!tickets.is_empty()).then(|| tickets.join(" and "))
     });
     let ticket_label =
         move || if ticket_pattern.with(Option::is_some) { "Ticket" } else { "Ticket (optional)" };

@@ -144,11 +144,8 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     };
 
     let has_plan = Memo::new(move |_| stage.read().plan().is_some());
-    let plan_summary = move || {
-        review.with_value(|review| {
-            shown_plan.read().as_ref().map(|plan| summary(target, review, &plan.plan, gone))
-        })
-    };
+    let plan_summary =
+        move || Some(summary(target, &review.read_value(), &shown_plan.read().as_ref()?.plan, gone));
     let waiting_for_holder = move || {
         (waits_for_holder && matches!(*stage.read(), Stage::Working(_)))
             .then(|| view! { <p class="soft" role="status">{text::WAITING_FOR_HOLDER}</p> })
@@ -232,13 +229,10 @@ fn problem(
             let buttons = view! { {again("Review again")} {alternative} }.into_any();
             problem_banner(Level::Warn, "plan-refused", "This is not possible", &error.message(), buttons)
         }
-        Stage::NotExecuted(_, error) => problem_banner(
-            Level::Warn,
-            "plan-held",
-            "Nothing was changed",
-            &error.message(),
-            again("Continue"),
-        ),
+        Stage::NotExecuted(_, error) => {
+            let button = again("Continue");
+            problem_banner(Level::Warn, "plan-held", "Nothing was changed", &error.message(), button)
+        }
         Stage::StepUpRequired(_) => step_up_banner("plan-prove", send),
         Stage::ResultUnknown(_, error) => {
             let body = format!("{} {}", error.message(), text::OUTCOME_UNKNOWN_BODY);

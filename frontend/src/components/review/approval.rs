@@ -17,36 +17,28 @@ pub(crate) fn matching_approval(
     fields: ConfirmFields,
 ) -> Memo<Option<ApprovalBody>> {
     let user = expect_context::<CurrentUser>();
+    let cluster = review.read_value().cluster.clone();
     let own_requests = Memo::new(move |_| {
-        let digest = stage.read().plan().map(|read| read.plan.digest.clone());
-        let cluster = review.try_with_value(|review| review.cluster.clone());
-        match (digest, cluster) {
-            (Some(digest), Some(cluster)) => user.own_requests_for_plan(&cluster, &digest),
-            _ => Vec::new(),
-        }
+        let Some(digest) = stage.read().plan().map(|body| body.plan.digest.clone()) else {
+            return Vec::new();
+        };
+        user.own_requests_for_plan(&cluster, &digest)
     });
     Effect::new(move || {
-        own_requests.with(|own_requests| {
-            let has_no_reason = fields.reason.with_untracked(String::is_empty);
-            if let Some(request) =
-                own_requests.iter().find(|request| request.state != ApprovalState::Rejected)
-                && has_no_reason
-            {
-                fields.reason.set(request.reason.clone());
-                fields.ticket.set(request.ticket.clone().unwrap_or_default());
-            }
-        });
+        let requests = own_requests.read();
+        if let Some(request) = requests.iter().find(|request| request.state != ApprovalState::Rejected)
+            && fields.reason.read_untracked().is_empty()
+        {
+            fields.reason.set(request.reason.clone());
+            fields.ticket.set(request.ticket.clone().unwrap_or_default());
+        }
     });
     Memo::new(move |_| {
-        let reason = fields.reason.get();
-        let ticket = fields.ticket.get();
-        own_requests.with(|own_requests| {
-            let matches = |request: &&ApprovalBody| {
-                request.reason == reason.trim()
-                    && request.ticket.as_deref().unwrap_or_default() == ticket.trim()
-            };
-            own_requests.iter().find(matches).cloned()
-        })
+        let (reason, ticket) = (fields.reason.get(), fields.ticket.get());
+        let matches = |request: &&ApprovalBody| {
+            request.reason == reason.trim() && request.ticket.as_deref().unwrap_or_default() == ticket.trim()
+        };
+        own_requests.read().iter().find(matches).cloned()
     })
 }
 

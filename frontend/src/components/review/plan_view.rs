@@ -56,11 +56,8 @@ pub(crate) fn summary(
     let mut next = 0;
     let effects = plan.effects.iter().filter(|effect| !is_detail(effect)).map(|effect| {
         let is_next = effect.code == "next_holder" && matches!(review.action, Action::Release(_));
-        if is_next {
-            next += 1;
-        }
-        let index = next;
-        if is_next { next_holder(index - 1, effect.clone(), members) } else { sentence(effect) }
+        next += usize::from(is_next);
+        if is_next { next_holder(next - 1, effect.clone(), members) } else { sentence(effect) }
     });
     let effects: Vec<_> = effects.collect();
     view! {
@@ -185,26 +182,22 @@ pub(crate) fn details(
         }
     };
     let seen = move || {
-        review.with_value(|review| {
-            let now = stage.with(|stage| match stage {
-                Stage::Changed(_, Ok(plan)) => review.current_identity(&plan.plan).cloned(),
-                Stage::Changed(_, Err(_)) | Stage::Gone(_) => None,
-                other => other.plan().and_then(|plan| review.current_identity(&plan.plan).cloned()),
-            });
-            let seen = review.seen.as_ref()?;
-            Some(sheet_part("Target", identity_table(seen, now.as_ref(), "When opened")))
-        })
+        let review = review.read_value();
+        let now = stage.with(|stage| match stage {
+            Stage::Changed(_, Ok(plan)) => review.current_identity(&plan.plan).cloned(),
+            Stage::Changed(_, Err(_)) | Stage::Gone(_) => None,
+            other => other.plan().and_then(|plan| review.current_identity(&plan.plan).cloned()),
+        });
+        let seen = review.seen.as_ref()?;
+        Some(sheet_part("Target", identity_table(seen, now.as_ref(), "When opened")))
     };
     // Redraw only if these change, so that a long list keeps its scroll position.
     let others = Memo::new(move |_| {
-        review.with_value(|review| {
-            stage.with(|stage| match stage {
-                Stage::Changed(plan, Ok(new)) => {
-                    Some((review.other_identities(&plan.plan), Some(review.other_identities(&new.plan))))
-                }
-                other => other.plan().map(|plan| (review.other_identities(&plan.plan), None)),
-            })
-        })
+        let identities = |body: &PlanBody| review.read_value().other_identities(&body.plan);
+        match &*stage.read() {
+            Stage::Changed(plan, Ok(new)) => Some((identities(plan), Some(identities(new)))),
+            other => other.plan().map(|plan| (identities(plan), None)),
+        }
     });
     let has_no_target = review.with_value(|review| review.seen.is_none());
     let others = move || {

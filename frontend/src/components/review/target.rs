@@ -20,24 +20,21 @@ pub(crate) fn replan_on_change(
     plan: impl Fn() + Copy + 'static,
 ) -> ViewHandle {
     let target = use_view(move || {
-        review.with_value(|review| {
-            let view = match &review.action {
-                Action::Release(_) | Action::Revoke(_) => View::Lock { path: review.subject.clone() },
-                Action::Evict(owner) => View::Session { session: owner.session },
-                _ => View::Node { path: review.target_path().clone() },
-            };
-            Some((review.cluster.clone(), view))
-        })
+        let review = review.read_value();
+        let view = match &review.action {
+            Action::Release(_) | Action::Revoke(_) => View::Lock { path: review.subject.clone() },
+            Action::Evict(owner) => View::Session { session: owner.session },
+            _ => View::Node { path: review.target_path().clone() },
+        };
+        Some((review.cluster.clone(), view))
     });
     // Consumers may take an item without changing its znode.
     let queue = use_view(move || {
-        review.with_value(|review| match review.action {
+        let Review { cluster, action, subject, .. } = review.get_value();
+        match action {
             Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Cure(_) => None,
-            _ => {
-                let view = View::Queue { path: review.subject.clone(), start: 0, limit: 1 };
-                Some((review.cluster.clone(), view))
-            }
-        })
+            _ => Some((cluster, View::Queue { path: subject, start: 0, limit: 1 })),
+        }
     });
     let in_flight = Memo::new(move |_| {
         queue.read(|detail: &QueueDetail| detail.queue.as_ref().and_then(|queue| queue.in_flight)).flatten()
