@@ -22,6 +22,10 @@ pub const UNKNOWN: &str = "–";
 
 const LAST_MILLIS_OF_9999: i64 = 253_402_300_799_999;
 
+pub fn or_unknown(text: Option<String>) -> String {
+    text.unwrap_or_else(|| UNKNOWN.to_owned())
+}
+
 /// Like [`format_duration`], without tenths of a second. For values that update once a second.
 pub fn format_duration_seconds(millis: u64) -> String {
     if millis < 10_000 { format!("{} s", millis / 1000) } else { format_duration(millis) }

@@ -5,7 +5,7 @@ use zooscope_protocol::{ClientInfo, Timestamp};
 
 use crate::components::level_class;
 use crate::format::{
-    Level, TextPart, UNKNOWN, format_countdown, format_duration_seconds, format_time, format_timestamp,
+    Level, TextPart, format_countdown, format_duration_seconds, format_time, format_timestamp, or_unknown,
     points, split_timestamps,
 };
 use crate::lists::Highlight;
@@ -23,10 +23,8 @@ pub(crate) fn elapsed_with_level(
 ) -> impl IntoView {
     let clock = expect_context::<Stream>().clock;
     let moment = Memo::new(move |_| moment());
-    let text = move || match moment.get() {
-        Some(moment) => format_duration_seconds(clock.elapsed_ms(moment)),
-        None => UNKNOWN.to_owned(),
-    };
+    let text =
+        move || or_unknown(moment.get().map(|moment| format_duration_seconds(clock.elapsed_ms(moment))));
     live_time(text, level, move || moment.get())
 }
 
@@ -59,7 +57,7 @@ pub(crate) fn session_expiry(
         Some(left) if left * 3 < expiry.get().1 => Level::Watch,
         _ => Level::Ok,
     };
-    live_time(move || left().map_or_else(|| UNKNOWN.to_owned(), format_countdown), level, moment)
+    live_time(move || or_unknown(left().map(format_countdown)), level, moment)
 }
 
 pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {

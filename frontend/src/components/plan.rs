@@ -9,7 +9,7 @@ use zooscope_protocol::{Outcome, Plan, PlanMessage};
 use crate::components::{
     CopyButton, Icon, dynamic, elapsed, icon, level_class, level_mark, local_and_utc, prose, sheet_part,
 };
-use crate::format::{Level, UNKNOWN, json_name};
+use crate::format::{Level, json_name, or_unknown};
 use crate::router::{Page, Router};
 use crate::text;
 
@@ -25,7 +25,7 @@ pub(crate) fn identity_table(
         ("session", |identity| identity.session.map_or_else(|| "none".to_owned(), |id| id.to_string())),
         ("czxid", |identity| identity.czxid.to_string()),
         ("version", |identity| identity.version.to_string()),
-        ("data", |identity| identity.identity.clone().unwrap_or_else(|| UNKNOWN.to_owned())),
+        ("data", |identity| or_unknown(identity.identity.clone())),
     ];
     let row = |(name, read): Field| {
         let (before, after) = (read(seen), now.map(read));
@@ -34,7 +34,7 @@ pub(crate) fn identity_table(
             <tr class:differs=differs>
                 <th scope="row">{name}</th>
                 <td>{before}</td>
-                <td>{after.unwrap_or_else(|| UNKNOWN.to_owned())}</td>
+                <td>{or_unknown(after)}</td>
             </tr>
         }
     };

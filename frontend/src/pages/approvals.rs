@@ -46,24 +46,17 @@ pub(crate) fn Approvals() -> impl IntoView {
     let router = expect_context::<Router>();
     let requests = Memo::new(move |_| user.approvals());
     // Render each card only once, because it keeps what the user has typed.
+    let all = move || requests.get().and_then(Result::ok).into_iter().flatten();
     let ids = move |group: Group| {
-        Memo::new(move |_| match requests.get() {
-            Some(Ok(requests)) => {
-                let is_in_group = |request: &&ApprovalBody| Group::of(user, request) == group;
-                requests.iter().filter(is_in_group).map(|request| request.id.clone()).collect::<Vec<_>>()
-            }
-            _ => Vec::new(),
-        })
+        let is_in_group = move |request: &ApprovalBody| Group::of(user, request) == group;
+        Memo::new(move |_| all().filter(is_in_group).map(|request| request.id).collect::<Vec<_>>())
     };
     let selected_id = Memo::new(move |_| router.query("id"));
     let request_card = move |id: String| {
         let own_id = id.clone();
-        let request = Memo::new(move |_| match requests.get() {
-            Some(Ok(requests)) => requests.into_iter().find(|request| request.id == own_id),
-            _ => None,
-        });
+        let request = Memo::new(move |_| all().find(|request| request.id == own_id));
         let is_selected = Memo::new(move |_| selected_id.with(|selected_id| *selected_id == id));
-        view! { <Card request chosen=is_selected/> }
+        untrack(|| card(request, is_selected))
     };
     let list = move |(group, title): (Group, &'static str)| {
         let ids = ids(group);
@@ -95,15 +88,10 @@ pub(crate) fn Approvals() -> impl IntoView {
 
 const MAX_ZNODES: usize = 8;
 
-/// Empty if the request has expired.
-#[component]
-pub(crate) fn Card(
-    request: Memo<Option<ApprovalBody>>,
-    /// Whether the URL selects this request.
-    chosen: Memo<bool>,
-) -> impl IntoView {
+/// `None` if the request has expired. `chosen` is whether the URL selects it.
+fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyView> {
     // Only the state of a request changes.
-    let original = request.get_untracked();
+    let original = request.get_untracked()?;
     let card = NodeRef::<leptos::html::Article>::new();
     Effect::new(move || {
         if let Some(card) = card.get()
@@ -112,56 +100,53 @@ pub(crate) fn Card(
             card.scroll_into_view();
         }
     });
-    original.map(|original| {
-        let state = move || {
-            request.read().as_ref().map_or(ApprovalState::Waiting, |request| request.state)
-        };
-        let action = original.plan.action.name();
-        let subject = original.plan.subject.to_string();
-        let page = match &original.plan.action {
-            Action::Release(_) | Action::Revoke(_) | Action::Cure(_) => Page::Lock(subject.clone()),
-            Action::Evict(owner) => Page::Session(owner.session.to_string()),
-            Action::Restore(_) => Page::Tree(Some(subject.clone())),
-            _ => Page::Queue(subject.clone()),
-        };
-        let href = Route::new(&original.cluster, page).href();
-        let (requested_at, expires) = (original.requested_at, original.expires);
-        let path = path_text(&subject);
-        view! {
-            <article
-                class="request"
-                class:chosen=chosen
-                node_ref=card
-                data-testid="approval"
-                data-id=original.id.clone()
-                data-state=move || json_name(&state())
-                aria-label=format!("{}: {subject}", text::request_title(action))
-            >
-                <header class="request-head">
-                    <h3>{text::request_title(action)}</h3>
-                    <a class="mono link" href=href>{path}</a>
-                    <span class="chip">{original.cluster.clone()}</span>
-                    <span class="spacer"></span>
-                    {dynamic(move || state_chip(state()))}
-                </header>
-                <dl class="facts">
-                    <dt>"Requested by"</dt>
-                    <dd>
-                        <span class="strong">{original.requested_by.clone()}</span> " "
-                        <span class="soft" title=local_and_utc(requested_at)>{elapsed(move || Some(requested_at))} " ago"</span>
-                        <span class="soft request-end">"expires in " {countdown(expires)}</span>
-                    </dd>
-                    <dt>"Reason"</dt>
-                    <dd>{original.reason.clone()}</dd>
-                    {original.ticket.clone().map(|ticket| view! { <dt>"Ticket"</dt><dd class="mono">{ticket}</dd> })}
-                </dl>
-                {current_state(&original, request)}
-                <div class="request-plan">{plan_details(&original.plan)}</div>
-                {dynamic(move || request.read().as_ref().and_then(decision_text))}
-                {actions(&original, request)}
-            </article>
-        }
-    })
+    let state = move || request.read().as_ref().map_or(ApprovalState::Waiting, |request| request.state);
+    let action = original.plan.action.name();
+    let subject = original.plan.subject.to_string();
+    let page = match &original.plan.action {
+        Action::Release(_) | Action::Revoke(_) | Action::Cure(_) => Page::Lock(subject.clone()),
+        Action::Evict(owner) => Page::Session(owner.session.to_string()),
+        Action::Restore(_) => Page::Tree(Some(subject.clone())),
+        _ => Page::Queue(subject.clone()),
+    };
+    let href = Route::new(&original.cluster, page).href();
+    let (requested_at, expires) = (original.requested_at, original.expires);
+    let path = path_text(&subject);
+    let card = view! {
+        <article
+            class="request"
+            class:chosen=chosen
+            node_ref=card
+            data-testid="approval"
+            data-id=original.id.clone()
+            data-state=move || json_name(&state())
+            aria-label=format!("{}: {subject}", text::request_title(action))
+        >
+            <header class="request-head">
+                <h3>{text::request_title(action)}</h3>
+                <a class="mono link" href=href>{path}</a>
+                <span class="chip">{original.cluster.clone()}</span>
+                <span class="spacer"></span>
+                {dynamic(move || state_chip(state()))}
+            </header>
+            <dl class="facts">
+                <dt>"Requested by"</dt>
+                <dd>
+                    <span class="strong">{original.requested_by.clone()}</span> " "
+                    <span class="soft" title=local_and_utc(requested_at)>{elapsed(move || Some(requested_at))} " ago"</span>
+                    <span class="soft request-end">"expires in " {countdown(expires)}</span>
+                </dd>
+                <dt>"Reason"</dt>
+                <dd>{original.reason.clone()}</dd>
+                {original.ticket.clone().map(|ticket| view! { <dt>"Ticket"</dt><dd class="mono">{ticket}</dd> })}
+            </dl>
+            {current_state(&original, request)}
+            <div class="request-plan">{plan_details(&original.plan)}</div>
+            {dynamic(move || request.read().as_ref().and_then(decision_text))}
+            {actions(&original, request)}
+        </article>
+    };
+    Some(card.into_any())
 }
 
 fn state_chip(state: ApprovalState) -> impl IntoView {

@@ -75,14 +75,9 @@ enum PageKind {
 impl AuditLog {
     fn merge_page(&mut self, kind: PageKind, response: Result<AuditPage, ApiError>) {
         self.loading_older &= kind != PageKind::Older;
-        let page = match response {
-            Ok(page) => page,
-            Err(error) => {
-                self.error = Some(error.message());
-                return;
-            }
-        };
-        (self.ready, self.error) = (true, None);
+        self.error = response.as_ref().err().map(ApiError::message);
+        let Ok(page) = response else { return };
+        self.ready = true;
         match (kind, page.next) {
             (PageKind::Older, next) => {
                 self.entries.extend(page.items);
@@ -154,7 +149,8 @@ pub(crate) fn Audit() -> impl IntoView {
         }
     });
 
-    let has_several_clusters = has_several_clusters();
+    let server = expect_context::<Stream>().server.get_untracked();
+    let has_several_clusters = server.is_some_and(|server| server.clusters.len() > 1);
     let class = if has_several_clusters { "t-audit several" } else { "t-audit" };
     let kind = ListKind { role: "grid", class, label: "Audit", one_line: false };
     let row = move |seq: u64, index: Signal<usize>| row(log, seq, index, selected);
@@ -180,10 +176,8 @@ pub(crate) fn Audit() -> impl IntoView {
         (true, true, None) => empty_state(Icon::SEARCH, "No results", "No entry matches these filters."),
     };
     let error = move || {
-        let reason = log.with(|log| log.error.clone().filter(|_| !log.entries.is_empty()));
-        reason.map(
-            |reason| view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> },
-        )
+        let reason = log.with(|log| log.error.clone().filter(|_| !log.entries.is_empty()))?;
+        Some(view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> })
     };
     let list = view! {
         <section class="page" aria-label="Audit" data-testid="audit-page">
@@ -307,11 +301,6 @@ fn day_start(day: &str, days_later: u32) -> Option<String> {
     let date = js_sys::Date::new(&format!("{day}T00:00:00").into());
     date.set_date(date.get_date() + days_later);
     (!date.get_time().is_nan()).then(|| date.to_iso_string().into())
-}
-
-fn has_several_clusters() -> bool {
-    let live = expect_context::<Stream>();
-    live.server.read_untracked().as_ref().is_some_and(|server| server.clusters.len() > 1)
 }
 
 fn row(log: RwSignal<AuditLog>, seq: u64, index: Signal<usize>, selected: Memo<Option<String>>) -> AnyView {

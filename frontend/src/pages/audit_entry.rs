@@ -36,10 +36,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     load();
     let refresh = move || {
         let is_over = |action: &AuditAction| {
-            action
-                .lines
-                .iter()
-                .any(|line| line.outcome.as_deref().is_some_and(|outcome| outcome != "unknown"))
+            action.lines.iter().any(|line| !matches!(line.outcome.as_deref(), None | Some("unknown")))
         };
         if !action.with_untracked(|action| matches!(action, Some(Ok(action)) if is_over(action))) {
             load();
@@ -47,10 +44,8 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     };
     scoped_interval(refresh, REFRESH_INTERVAL);
     let title = move || {
-        action.with(|action| match action {
-            Some(Ok(action)) => action.lines.last().map(|line| escape_invisible(&text::entry_title(line))),
-            _ => None,
-        })
+        let title = text::entry_title(action.read().as_ref()?.as_ref().ok()?.lines.last()?);
+        Some(escape_invisible(&title))
     };
     // Redraw only if something has changed.
     let current = Memo::new(move |_| action.get());
@@ -139,10 +134,8 @@ fn facts(entry: &AuditEntry) -> impl IntoView + use<> {
         let text = format!("czxid {} · version {}{session}", identity.czxid, identity.version);
         view! { <dt>"Znode"</dt><dd class="mono">{text}</dd> }
     });
-    let detail = entry
-        .detail
-        .clone()
-        .map(|detail| view! { <dd class="prose">{prose(&escape_invisible(&detail))}</dd> });
+    let detail = entry.detail.as_deref().map(escape_invisible);
+    let detail = detail.map(|detail| view! { <dd class="prose">{prose(&detail)}</dd> });
     let reason = entry.reason.clone().map(|reason| {
         view! { <dt>"Reason"</dt><dd class="prose" data-testid="entry-reason">{escape_invisible(&reason)}</dd> }
     });
@@ -212,16 +205,12 @@ fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
     }
 }
 
-fn outcome_level(entry: &AuditEntry) -> Level {
-    match entry.outcome.as_deref() {
+pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
+    let level = match entry.outcome.as_deref() {
         Some("done" | "refused") => Level::Ok,
         Some("unknown") => Level::Warn,
         _ => Level::Watch,
-    }
-}
-
-pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
-    let level = outcome_level(entry);
+    };
     view! {
         <span class=format!("word {}", level_class(level))>{level_mark(level)} {text::outcome_word(entry)}</span>
     }

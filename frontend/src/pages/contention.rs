@@ -12,7 +12,7 @@ use crate::components::{
     dynamic, elapsed_with_level, footnote, keyed_rows, latest, legend_entry, level_mark, option_control,
     path_text, pointer_position, selection_note, time_axis, time_chart, worst_level,
 };
-use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number};
+use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
 use crate::pages::locks::holder_names;
 use crate::pages::{HELD_LONG, WAITING_LONG, lock_duration_level};
 use crate::router::{Page, Route, Router, SPAN};
@@ -192,13 +192,7 @@ fn row(map: ContentionMap, summary: Memo<Option<Summary>>, by: ContentionBy, nam
     };
     let target = name.clone();
     let href = move || row_route(map.router, by, &target).href();
-    let (mark, state) = match by {
-        ContentionBy::Lock => {
-            let (mark, state) = lock_state(summary, name.clone());
-            (Some(mark), Some(state))
-        }
-        _ => (None, None),
-    };
+    let (mark, state) = (by == ContentionBy::Lock).then(|| lock_state(summary, name.clone())).unzip();
     let chart = row_chart(map, name.clone(), recorded);
     view! {
         <tr data-testid="contention-row" data-path=name.clone()>
@@ -238,9 +232,7 @@ fn lock_state(summary: Memo<Option<Summary>>, path: String) -> (AnyView, AnyView
     };
     let is_idle = Memo::new(move |_| lock.read().as_ref().is_none_or(|lock| lock.blocked == 0));
     // A lock without contenders may not exist any more.
-    let text = move |text: fn(&Lock) -> String| {
-        move || lock.read().as_ref().map_or_else(|| UNKNOWN.to_owned(), text)
-    };
+    let text = move |text: fn(&Lock) -> String| move || or_unknown(lock.read().as_ref().map(text));
     let cells = view! {
         <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>
         <td class="right" data-label="Held for">

@@ -40,13 +40,6 @@ const COLUMNS: &[Column<Event>] = &[
     }),
 ];
 
-#[derive(Clone, Debug, Default, PartialEq)]
-struct EventList {
-    events: Arc<Vec<Event>>,
-    newest: u64,
-    dropped: u64,
-}
-
 #[component]
 pub(crate) fn Events() -> impl IntoView {
     let router = expect_context::<Router>();
@@ -57,27 +50,20 @@ pub(crate) fn Events() -> impl IntoView {
             View::Journal { path: filter.with(EventFilter::common_path), limit: MAX_EVENTS },
         ))
     });
-    let current = Memo::new(move |_| {
-        view.read(|journal: &Journal| EventList {
-            events: Arc::new(journal.events.clone()),
-            newest: journal.newest,
-            dropped: journal.dropped,
-        })
-    });
+    let current = Memo::new(move |_| view.read(|journal: &Journal| Arc::new(journal.clone())));
     // A paused list keeps its events, even if the server has dropped them.
-    let paused_list = RwSignal::new(None::<EventList>);
+    let paused_list = RwSignal::new(None::<Arc<Journal>>);
     let shown = Memo::new(move |_| paused_list.get().or_else(|| current.get()).unwrap_or_default());
     let paused = Memo::new(move |_| paused_list.with(Option::is_some));
     // Count only events that match the filter.
     let new_count = move || {
         let newest_seen = paused_list.read().as_ref().map(|paused_list| paused_list.newest)?;
         let is_new = |event: &&Event| event.seq > newest_seen && filter.read().accepts(event);
-        current.read().as_ref().map(|current| {
-            match current.events.iter().rev().filter(is_new).count() as u64 {
-                // More events than the page keeps.
-                count if count >= u64::from(MAX_EVENTS) => current.newest.saturating_sub(newest_seen),
-                count => count,
-            }
+        let current = current.get()?;
+        Some(match current.events.iter().rev().filter(is_new).count() as u64 {
+            // More events than the page keeps.
+            count if count >= u64::from(MAX_EVENTS) => current.newest.saturating_sub(newest_seen),
+            count => count,
         })
     };
     let handle = ListHandle::new();
@@ -178,7 +164,7 @@ fn event_route(event: &Event) -> Option<Route> {
     Route::of_event(&current.cluster, event)
 }
 
-fn row(shown: Memo<EventList>, seq: u64, index: Signal<usize>) -> AnyView {
+fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     // Events never change.
     let event = shown.with_untracked(|shown| {
@@ -233,13 +219,8 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
         let events = events.read_untracked();
         events.as_ref()?.iter().find(|event| event.seq == seq).cloned().map(event_line)
     };
-    let empty_text = move || {
-        events
-            .read()
-            .as_ref()
-            .is_some_and(Vec::is_empty)
-            .then(|| footnote("No events since the console started."))
-    };
+    let empty_text =
+        move || events.read().as_ref()?.is_empty().then(|| footnote("No events since the console started."));
     let more = move || {
         let route = router.link(Page::Events);
         let filter = if path.is_root() { String::new() } else { format!("path:{path}") };

@@ -54,11 +54,8 @@ impl GraphView {
         let diagram = self.layout.with_untracked(diagram_size);
         let (width, height) = self.size();
         if width > 0.0 {
-            self.pan_zoom.set(PanZoom::fit(
-                diagram,
-                (width, height.max(MAX_HEIGHT.min(diagram.1))),
-                min_scale,
-            ));
+            let window = (width, height.max(MAX_HEIGHT.min(diagram.1)));
+            self.pan_zoom.set(PanZoom::fit(diagram, window, min_scale));
         }
     }
 
@@ -92,9 +89,7 @@ impl GraphView {
                 let first = self.diagram.with_untracked(|diagram| diagram.groups.get(key)?.first().copied());
                 self.move_focus.set_value(true);
                 self.focused.set(first.map(Node::Session));
-                self.expanded.update(|open| {
-                    open.insert(key.clone());
-                });
+                self.expanded.write().insert(key.clone());
             }
         }
     }
@@ -105,10 +100,7 @@ pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<Stri
     let router = expect_context::<Router>();
     let selected = Memo::new(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
     let open = RwSignal::new(BTreeSet::new());
-    let diagram = Memo::new(move |_| {
-        let keep: BTreeSet<SessionId> = selected.get().into_iter().collect();
-        waits.with(|waits| open.with(|open| build_diagram(waits, open, &keep)))
-    });
+    let diagram = Memo::new(move |_| build_diagram(&waits.read(), &open.read(), selected.get()));
     let layout =
         Memo::new(move |before: Option<&Layout>| diagram.with(|diagram| compute_layout(diagram, before)));
     let highlighted = Memo::new(move |_| {
@@ -334,9 +326,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     let (from, to) = (edge.from.session(), edge.to.session());
     let in_deadlock = Memo::new(move |_| {
         let is_deadlocked = |session: Option<SessionId>| {
-            session.is_some_and(|session| {
-                graph.waits.read().sessions.iter().any(|node| node.session == session && node.deadlocked)
-            })
+            graph.waits.read().sessions.iter().any(|node| Some(node.session) == session && node.deadlocked)
         };
         is_deadlocked(from) && is_deadlocked(to)
     });

@@ -161,7 +161,7 @@ pub(crate) fn Incidents() -> impl IntoView {
 }
 
 fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
-    let Incident { id, since, until, muted_until, .. } = *incident;
+    let Incident { since, until, muted_until, .. } = *incident;
     let time = format_timestamp(since.0, utc_offset_minutes(since));
     let time = time.split('.').next().unwrap_or_default().to_owned();
     let length = match until {
@@ -189,14 +189,14 @@ fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
                 {sessions}
                 {actions}
             </div>
-            {incident_tools(incident, id, list)}
+            {incident_tools(incident, list)}
         </li>
     }
     .into_any()
 }
 
-fn incident_tools(incident: &Incident, id: u64, list: IncidentList) -> AnyView {
-    let route = incident_route(incident, list.router);
+fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
+    let (id, route) = (incident.id, incident_route(incident, list.router));
     let permissions = expect_context::<Permissions>();
     let path = incident.about.path().map_or_else(|| "/".to_owned(), ToString::to_string);
     let disabled_reason = Memo::new(move |_| permissions.disabled_reason(&path, "mute"));

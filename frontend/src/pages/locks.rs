@@ -11,7 +11,7 @@ use crate::components::{
     Icon, RELEASE, dynamic, elapsed_with_level, highlighted, level_mark, nothing_detected, path_text,
     release_lock, text_of, worst_level,
 };
-use crate::format::{Level, UNKNOWN, format_number, member_name, recipe_summary};
+use crate::format::{Level, format_number, member_name, or_unknown, recipe_summary};
 use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
 use crate::pages::lock::lock_page;
 use crate::pages::{HELD_LONG, WAITING_LONG, lock_duration_level};
@@ -70,7 +70,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
     })
     .narrow("longest ", ""),
     Column::new("c-next soft fill", "Next in line", |lock| {
-        let next = |lock: &Lock| lock.waiters.first().map_or_else(|| UNKNOWN.to_owned(), member_name);
+        let next = |lock: &Lock| or_unknown(lock.waiters.first().map(member_name));
         highlighted(text_of(lock, next)).into_any()
     }),
     Column::untitled("c-action", "Action", |lock| {

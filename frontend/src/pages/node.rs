@@ -27,12 +27,11 @@ use crate::state::{use_view, utc_offset_minutes};
 use crate::{api, text};
 
 /// The stream reports changes. The full data and the ACL are then fetched.
-#[component]
-pub(crate) fn NodePanel(
+pub(crate) fn node_panel(
     path: String,
     menu_button: AnyView,
     children_table: fn(ZnodePath) -> AnyView,
-) -> impl IntoView {
+) -> AnyView {
     let router = expect_context::<Router>();
     let Ok(znode) = ZnodePath::parse(&path) else {
         return error_state("Znode not found", "There is no page at this address.");
@@ -127,27 +126,12 @@ fn recognised_links(node: Memo<Option<Node>>) -> impl IntoView {
     }
 }
 
-/// ZooKeeper's name and its meaning.
-const STAT_FIELDS: [(&str, &str); 11] = [
-    ("czxid", "Created by transaction"),
-    ("mzxid", "Data changed by transaction"),
-    ("pzxid", "Children changed by transaction"),
-    ("ctime", "Created"),
-    ("mtime", "Data changed"),
-    ("version", "Data version"),
-    ("cversion", "Children version"),
-    ("aversion", "ACL version"),
-    ("ephemeralOwner", "Owner session"),
-    ("dataLength", "Data size"),
-    ("numChildren", "Children"),
-];
-
 fn stat_table(stat: &Stat) -> impl IntoView + use<> {
     let time = |moment: Timestamp| {
         let text = format_timestamp(moment.0, utc_offset_minutes(moment));
         view! { {text} " · " {elapsed(move || Some(moment))} }.into_any()
     };
-    let number = |value: i64| format_number(u64::try_from(value).unwrap_or(0)).into_any();
+    let number = |value: i32| format_number(u64::try_from(value).unwrap_or(0)).into_any();
     let owner = match stat.owner() {
         Some(session) => {
             let session = session.to_string();
@@ -158,21 +142,22 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
     // Logs and `zkCli` use hexadecimal numbers.
     let zxid =
         |zxid: Zxid| view! { <span class="mono">{format!("{zxid} · {:#x}", zxid.0)}</span> }.into_any();
-    let values = [
-        zxid(stat.czxid),
-        zxid(stat.mzxid),
-        zxid(stat.pzxid),
-        time(stat.ctime),
-        time(stat.mtime),
-        number(i64::from(stat.version)),
-        number(i64::from(stat.cversion)),
-        number(i64::from(stat.aversion)),
-        owner,
-        format_size(u64::try_from(stat.data_length).unwrap_or(0)).into_any(),
-        number(i64::from(stat.num_children)),
+    // ZooKeeper's name, its meaning and the value.
+    let fields = [
+        ("czxid", "Created by transaction", zxid(stat.czxid)),
+        ("mzxid", "Data changed by transaction", zxid(stat.mzxid)),
+        ("pzxid", "Children changed by transaction", zxid(stat.pzxid)),
+        ("ctime", "Created", time(stat.ctime)),
+        ("mtime", "Data changed", time(stat.mtime)),
+        ("version", "Data version", number(stat.version)),
+        ("cversion", "Children version", number(stat.cversion)),
+        ("aversion", "ACL version", number(stat.aversion)),
+        ("ephemeralOwner", "Owner session", owner),
+        ("dataLength", "Data size", format_size(u64::try_from(stat.data_length).unwrap_or(0)).into_any()),
+        ("numChildren", "Children", number(stat.num_children)),
     ];
-    let row = |((name, text), value): ((&'static str, &'static str), AnyView)| {
+    let row = |(name, text, value): (&'static str, &'static str, AnyView)| {
         view! { <dt>{text} <span class="mono quiet">{name}</span></dt><dd class="num">{value}</dd> }
     };
-    view! { <dl class="facts stat">{STAT_FIELDS.into_iter().zip(values).map(row).collect_view()}</dl> }
+    view! { <dl class="facts stat">{fields.into_iter().map(row).collect_view()}</dl> }
 }

@@ -114,13 +114,9 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             .then(|| view! { <p class="footnote">{text::searched_items(shown, depth)}</p> })
     };
     // Keep the tools while the number of rows changes, because they contain a text field.
-    let has_tools = Memo::new(move |_| {
-        let (_, there, (_, _, is_dead_letter_queue)) = state.get();
-        (there, is_dead_letter_queue)
-    });
+    let exists = Memo::new(move |_| queue.read().is_some());
     let tools = move || {
-        let (there, is_dead_letter_queue) = has_tools.get();
-        there.then(|| {
+        exists.get().then(|| {
             view! {
                 <div class="item-tools">
                     <FilterField
@@ -130,16 +126,15 @@ pub(crate) fn queue_page(path: String) -> AnyView {
                         label="Filter items by name, data or reason"
                         main=false
                     />
-                    {(!is_dead_letter_queue).then(|| put_button(context))}
+                    {(!is_dead_letter_queue.get()).then(|| put_button(context))}
                 </div>
             }
         })
     };
     let facts = move || {
         let queue = queue.read();
-        queue
-            .as_ref()
-            .map(|queue| recipe_facts(text::queue_kind(queue.kind), &queue.recipe, queue.confidence))
+        let queue = queue.as_ref()?;
+        Some(recipe_facts(text::queue_kind(queue.kind), &queue.recipe, queue.confidence))
     };
     view! {
         <section class="page" aria-label=path.clone() data-testid="queue-page">
@@ -209,10 +204,10 @@ fn head(context: QueueContext, keys: Memo<Vec<String>>, is_dead_letter_queue: bo
 
 /// The start of the data, or the reason for dead letters.
 fn data_preview(item: &Item) -> String {
-    if item.dead_letter_origin.is_some() {
-        return dead_letter_reason(item);
+    match &item.dead_letter_origin {
+        Some(origin) => escape_invisible(&origin.reason),
+        None => format_preview(&item.preview.0),
     }
-    format_preview(&item.preview.0)
 }
 
 fn row(
@@ -375,10 +370,8 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
         ZnodeData { bytes, truncated, is_queue_item: true, ..ZnodeData::default() }
     };
     let failed = move || {
-        full_data.with(|full_data| match full_data {
-            Some(Err(error)) => Some(view! { <p class="warn">{error.clone()}</p> }),
-            _ => None,
-        })
+        let error = full_data.read().as_ref()?.as_ref().err()?.clone();
+        Some(view! { <p class="warn">{error}</p> })
     };
     let gone = Memo::new(move |_| item.with(Option::is_none));
     let (label, title, menu_name) = (name.clone(), name.clone(), name.clone());
@@ -405,11 +398,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     }
 }
 
-pub(crate) fn dead_letter_reason(item: &Item) -> String {
-    item.dead_letter_origin.as_ref().map(|letter| escape_invisible(&letter.reason)).unwrap_or_default()
-}
-
-pub(crate) fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
+fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let entry = router.href(Page::Audit(Some(letter.audit_id.clone())));
     view! {

@@ -62,7 +62,20 @@ impl RecipeForm {
     }
 
     pub(crate) fn edit(self, declaration: &Declaration) {
-        self.fill(declaration);
+        let (identity, pointer) = match declaration.identity.clone() {
+            IdentityDecoder::Json(pointer) => (IdentityDecoder::Json(String::new()), pointer),
+            other => (other, String::new()),
+        };
+        self.name.set(declaration.name.clone());
+        self.path.set(declaration.path.clone());
+        self.kind.set(declaration.kind);
+        self.members.set(declaration.members.clone());
+        self.readers.set(declaration.readers.clone().unwrap_or_default());
+        self.capacity.set(declaration.capacity.map(|capacity| capacity.to_string()).unwrap_or_default());
+        self.identity.set(identity);
+        self.pointer.set(pointer);
+        self.persistent.set(declaration.persistent);
+        self.unique.set(declaration.unique_names);
         self.edited_name.set(Some(declaration.name.clone()));
         set_focus(self.first.get_untracked());
     }
@@ -88,23 +101,6 @@ impl RecipeForm {
         self.persistent.set(false);
         self.unique.set(false);
         self.edited_name.set(None);
-    }
-
-    fn fill(self, declaration: &Declaration) {
-        let (identity, pointer) = match declaration.identity.clone() {
-            IdentityDecoder::Json(pointer) => (IdentityDecoder::Json(String::new()), pointer),
-            other => (other, String::new()),
-        };
-        self.name.set(declaration.name.clone());
-        self.path.set(declaration.path.clone());
-        self.kind.set(declaration.kind);
-        self.members.set(declaration.members.clone());
-        self.readers.set(declaration.readers.clone().unwrap_or_default());
-        self.capacity.set(declaration.capacity.map(|capacity| capacity.to_string()).unwrap_or_default());
-        self.identity.set(identity);
-        self.pointer.set(pointer);
-        self.persistent.set(declaration.persistent);
-        self.unique.set(declaration.unique_names);
     }
 
     /// `None` while a required field is empty. Reactive.
@@ -161,12 +157,12 @@ pub(crate) fn recipe_form(
             return;
         };
         state.update(|state| {
-            let before = match std::mem::replace(state, TrialState::Incomplete) {
-                TrialState::Found(trial) => Some(trial),
-                TrialState::Loading(before) => before,
-                TrialState::Incomplete | TrialState::Refused(_) => None,
+            *state = match std::mem::replace(state, TrialState::Incomplete) {
+                TrialState::Found(trial) | TrialState::Loading(Some(trial)) => {
+                    TrialState::Loading(Some(trial))
+                }
+                _ => TrialState::Loading(None),
             };
-            *state = TrialState::Loading(before);
         });
         // Send only the last version, and ignore outdated responses.
         let is_last = move || request_number.try_get_value() == own_number;
@@ -229,14 +225,10 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
     };
     let kind = Memo::new(move |_| form.kind.get());
     let kind_field = move || match kind.get() {
-        DeclaredKind::ReadWrite => input(
-            "Reader names",
-            "read-.*",
-            Some("Regular expression for members that request a read lock.".into()),
-            form.readers,
-            "recipe-readers",
-        )
-        .into_any(),
+        DeclaredKind::ReadWrite => {
+            let help = Some("Regular expression for members that request a read lock.".into());
+            input("Reader names", "read-.*", help, form.readers, "recipe-readers").into_any()
+        }
         DeclaredKind::Semaphore => {
             input("Maximum number of holders", "3", None, form.capacity, "recipe-capacity").into_any()
         }

@@ -183,11 +183,8 @@ fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
         }
     };
     let part_of = |queues: bool| {
-        let rows: Vec<_> = recipes
-            .iter()
-            .filter(|recipe| matches!(recipe.kind, RecipeKind::Queue(_)) == queues)
-            .map(row)
-            .collect();
+        let is_in_group = |recipe: &&BuiltInRecipe| matches!(recipe.kind, RecipeKind::Queue(_)) == queues;
+        let rows: Vec<_> = recipes.iter().filter(is_in_group).map(row).collect();
         let title = if queues { "Queues" } else { "Locks" };
         (!rows.is_empty()).then(|| {
             view! {

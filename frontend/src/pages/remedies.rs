@@ -9,7 +9,7 @@ use crate::components::{
     CopyButton, countdown, dynamic, finding_item, footnote, keyed_rows, latest, path_suffix, prose,
     remedy_button,
 };
-use crate::format::{UNKNOWN, json_name, member_name};
+use crate::format::{UNKNOWN, json_name, member_name, or_unknown};
 use crate::state::ViewHandle;
 use crate::text;
 
@@ -126,7 +126,7 @@ fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
             <dt>"Client"</dt>
             <dd class="mono">{dynamic(client_address)}</dd>
             <dt>"Connected to"</dt>
-            <dd class="mono">{dynamic(move || server.get().unwrap_or_else(|| UNKNOWN.to_owned()))}</dd>
+            <dd class="mono">{dynamic(move || or_unknown(server.get()))}</dd>
             {dynamic(expiry)}
             <dt>"Also deleted"</dt>
             <dd>{dynamic(move || text::many(u64::from(ephemerals.get()), "ephemeral znode", "ephemeral znodes"))}</dd>

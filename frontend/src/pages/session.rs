@@ -9,7 +9,7 @@ use crate::components::{
     keyed_rows, latest, level_mark, loading_state, path_text, release_position, section, session_expiry,
     show_more, text_of,
 };
-use crate::format::{Level, UNKNOWN, format_duration, format_number, identity_name};
+use crate::format::{Level, format_duration, format_number, identity_name, or_unknown};
 use crate::pages::list::detail_head;
 use crate::router::{Page, Router};
 use crate::state::{Stream, use_view};
@@ -47,7 +47,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
                 let client_info = &session.client_info;
                 let operation = client_info.last_operation.clone();
                 view! {
-                    <span>{session_identity(session)}</span>
+                    <span>{or_unknown(identity_name(session.identity.as_deref()))}</span>
                     {client_info.client.clone().map(|client| view! { <span class="mono">{client.clone()} <CopyButton value=client what="address"/></span> })}
                     {client_info.server.clone().map(|server| view! { <span class="mono">"→\u{a0}" {server}</span> })}
                     {operation.map(|operation| view! { <span title="Last operation" class="mono">{operation}</span> })}
@@ -82,10 +82,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
 
 fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
     let timeout = |session: &Session| {
-        session
-            .client_info
-            .timeout_ms
-            .map_or_else(|| UNKNOWN.to_owned(), |millis| format_duration(u64::from(millis)))
+        or_unknown(session.client_info.timeout_ms.map(|millis| format_duration(millis.into())))
     };
     let client = move || session.read().as_ref().map(|session| session.client_info.clone());
     let oldest =
@@ -121,18 +118,15 @@ fn lock_positions(
             memberships.read().iter().find(is_same).cloned()
         });
         let facts = move || {
-            membership.read().as_ref().map(|membership| {
-                let label =
-                    text::mode(membership.member.mode).unwrap_or_else(|| text::lock_kind(membership.kind));
-                view! { <span class="soft">{label}</span> }
-            })
+            let LockMembership { member, kind, .. } = membership.get()?;
+            Some(
+                view! { <span class="soft">{text::mode(member.mode).unwrap_or(text::lock_kind(kind))}</span> },
+            )
         };
         let blocked = move || {
-            membership.read().as_ref().filter(|membership| holding && membership.blocked > 0).map(
-                |membership| {
-                    view! { <span class="num tail">{text::clients_wait(membership.blocked)}</span> }
-                },
-            )
+            let count = membership.read().as_ref()?.blocked;
+            (holding && count > 0)
+                .then(|| view! { <span class="num tail">{text::clients_wait(count)}</span> })
         };
         let target = lock.clone();
         let button = holding.then(|| release_position(membership));
@@ -185,10 +179,6 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
     let hint = move || (count() > 0).then_some("Deleted when the session ends.");
     let list = view! { <ul class="lines">{keyed_rows(shown, move |path, _| row(path))}</ul> {dynamic(rest)} };
     section("Ephemeral znodes", view! { <span class="quiet">{dynamic(hint)}</span> }, list)
-}
-
-pub(crate) fn session_identity(session: &Session) -> String {
-    identity_name(session.identity.as_deref()).unwrap_or_else(|| UNKNOWN.to_owned())
 }
 
 pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {

@@ -5,9 +5,9 @@ use zooscope_protocol::view::SessionList;
 use zooscope_protocol::{Session, View, ZnodePath};
 
 use crate::components::{Icon, dynamic, empty_state, highlighted, path_text, session_expiry, text_of};
-use crate::format::{UNKNOWN, format_number};
+use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
 use crate::pages::list::{Column, List, Row, list_page, use_list};
-use crate::pages::session::{data_sources, session_identity, session_page};
+use crate::pages::session::{data_sources, session_page};
 use crate::router::Page;
 use crate::text;
 
@@ -27,9 +27,8 @@ const COLUMNS: &[Column<Row<Session>>] = &[
         .into_any()
     }),
     Column::new("c-who fill", "Client name", |session| {
-        let name = |session: &Session| match session_identity(session) {
-            name if name == UNKNOWN => session.client_info.client.clone().unwrap_or(name),
-            name => name,
+        let name = |session: &Session| {
+            or_unknown(identity_name(session.identity.as_deref()).or(session.client_info.client.clone()))
         };
         let is_disconnected = move || {
             session.read().as_ref().is_some_and(|session| session.client_info.connected == Some(false))
@@ -45,10 +44,10 @@ const COLUMNS: &[Column<Row<Session>>] = &[
         text_of(session, |session| session.session.to_string()).into_any()
     }),
     Column::new("c-client mono fill", "Client address", |session| {
-        text_of(session, |session| or_unknown(session.client_info.client.as_ref())).into_any()
+        text_of(session, |session| or_unknown(session.client_info.client.clone())).into_any()
     }),
     Column::new("c-server mono soft fill", "Server", |session| {
-        text_of(session, |session| or_unknown(session.client_info.server.as_ref())).into_any()
+        text_of(session, |session| or_unknown(session.client_info.server.clone())).into_any()
     }),
     Column::new("c-holds mono fill", "Holds", |session| lock_paths(session, |session| &session.holds)),
     Column::new("c-waits mono fill", "Waits for", |session| lock_paths(session, |session| &session.waits)),
@@ -111,8 +110,4 @@ fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> 
         })
     };
     dynamic(view).into_any()
-}
-
-fn or_unknown(value: Option<&String>) -> String {
-    value.cloned().unwrap_or_else(|| UNKNOWN.to_owned())
 }

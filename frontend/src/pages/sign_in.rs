@@ -38,16 +38,14 @@ pub(crate) fn SignIn() -> impl IntoView {
         }
         method.with(|method| match method {
             None => skeleton(3),
-            Some(Err(error)) => unavailable("The console does not answer", error.message(), load_method),
+            Some(Err(error)) => unavailable("The console does not answer", &error.message(), load_method),
             Some(Ok(method)) => match (method.mode, &method.start) {
                 (AuthMode::Oidc, Some(start)) => provider_link(start),
-                (AuthMode::Proxy, _) => unavailable(
-                    "Not signed in by the proxy",
-                    text::SIGN_IN_PROXY_BODY.to_owned(),
-                    load_method,
-                ),
+                (AuthMode::Proxy, _) => {
+                    unavailable("Not signed in by the proxy", text::SIGN_IN_PROXY_BODY, load_method)
+                }
                 (AuthMode::None, _) => {
-                    unavailable("Sign-in is disabled", text::SIGN_IN_NONE_BODY.to_owned(), leave_sign_in_page)
+                    unavailable("Sign-in is disabled", text::SIGN_IN_NONE_BODY, leave_sign_in_page)
                 }
                 _ => password_form().into_any(),
             },
@@ -161,11 +159,11 @@ fn provider_link(start: &str) -> AnyView {
     .into_any()
 }
 
-fn unavailable(title: &'static str, body: String, press: impl Fn() + 'static) -> AnyView {
+fn unavailable(title: &'static str, body: &str, press: impl Fn() + 'static) -> AnyView {
     view! {
         <div class="sign-in-form" data-testid="sign-in-dead-end">
             <h2>{title}</h2>
-            <p class="soft">{body}</p>
+            <p class="soft">{body.to_owned()}</p>
             <button type="button" class="button" autofocus=true on:click=move |_| press()>
                 {if title == "Sign-in is disabled" { "Open console" } else { "Try again" }}
             </button>

@@ -12,14 +12,14 @@ use zooscope_protocol::znode::ChildSort;
 
 use self::create::create_dialog;
 use self::directories::{Listing, OpenDirectories};
-use self::menu::{menu_dialog, znode_menu_button};
+use self::menu::{menu_button, menu_dialog};
 use self::row::{focus_row, tree_row};
 use self::table::children_table;
 use crate::components::{
     FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, icon, loading_state_of, virtual_rows,
 };
 use crate::lists::{Row, TreeRows, parent_path};
-use crate::pages::node::{NodePanel, export_dialog};
+use crate::pages::node::{export_dialog, node_panel};
 use crate::router::{Page, Router};
 use crate::state::ClusterState;
 use crate::text;
@@ -45,8 +45,7 @@ pub(crate) enum TreeDialog {
 }
 
 /// The open dialog.
-#[derive(Clone, Copy)]
-pub(crate) struct TreeDialogs(RwSignal<Option<TreeDialog>>);
+type TreeDialogs = RwSignal<Option<TreeDialog>>;
 
 #[derive(Clone, Copy)]
 struct TreeState {
@@ -71,8 +70,7 @@ pub(crate) fn Tree() -> impl IntoView {
     });
     let handle = ListHandle::new();
     let rows = Memo::new(move |_| directories.rows());
-    let dialogs = TreeDialogs(RwSignal::new(None));
-    provide_context(dialogs);
+    let dialogs = TreeDialogs::new(None);
     let tab_stop = Memo::new(move |_| tab_stop(&rows.read(), &selected.read(), handle));
     let tree = TreeState { directories, rows, selected, tab_stop, focus: RwSignal::new(None), dialogs };
     let order = sort_order();
@@ -98,14 +96,16 @@ pub(crate) fn Tree() -> impl IntoView {
     let ready = Memo::new(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
     let panel = move || match selected.get() {
         Some(path) => {
-            view! { <NodePanel menu_button=znode_menu_button(&path) path children_table/> }.into_any()
+            let menu = TreeDialog::Menu(path.clone());
+            let menu_button = menu_button("0", move || dialogs.set(Some(menu.clone())));
+            untrack(|| node_panel(path, menu_button, children_table))
         }
         None => empty_state(Icon::TREE, "No znode selected", text::CHOOSE_BODY),
     };
-    let dialog = move || match dialogs.0.get()? {
+    let dialog = move || match dialogs.get()? {
         TreeDialog::Menu(path) => Some(untrack(|| menu_dialog(dialogs, path))),
         TreeDialog::Create(parent) => Some(untrack(|| create_dialog(dialogs, parent))),
-        TreeDialog::Export(path) => Some(untrack(|| export_dialog(&path, move || dialogs.0.set(None)))),
+        TreeDialog::Export(path) => Some(untrack(|| export_dialog(&path, move || dialogs.set(None)))),
     };
     view! {
         <div class="split tree-split" class:open=move || selected.get().is_some()>
@@ -124,7 +124,7 @@ fn head(dialogs: TreeDialogs, filtered: Memo<Option<String>>) -> AnyView {
     let router = expect_context::<Router>();
     let create = move |_| {
         let parent = filtered.get_untracked().unwrap_or_else(|| "/".to_owned());
-        dialogs.0.set(Some(TreeDialog::Create(parent)));
+        dialogs.set(Some(TreeDialog::Create(parent)));
     };
     let search = move || router.link(Page::Search).with("q", &router.query("q")).href();
     let order = sort_order();

@@ -22,11 +22,11 @@ pub fn diagram_size(layout: &Layout) -> (f64, f64) {
 
 /// Returns the `d` attribute of the edge from waiter to blocker, and the position of its label.
 pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f64, f64)) {
-    let ((bx, distance), (wx, wy)) = (node_position(blocker), node_position(waiter));
+    let ((bx, by), (wx, wy)) = (node_position(blocker), node_position(waiter));
     if is_back_edge {
         // Run below both nodes, so that the cycle is visible.
         let (from, to) = (wx + NODE_WIDTH / 2.0, bx + NODE_WIDTH / 2.0);
-        let (bottom, top) = (wy + NODE_HEIGHT, distance + NODE_HEIGHT);
+        let (bottom, top) = (wy + NODE_HEIGHT, by + NODE_HEIGHT);
         // Between two rows.
         let bottom_line = bottom.max(top) + BACK_EDGE_DEPTH;
         let path = format!(
@@ -39,20 +39,10 @@ pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f
         );
         return (path, ((from + to) / 2.0, bottom_line + 4.0));
     }
-    let (from, to) = ((wx, wy + NODE_HEIGHT / 2.0), (bx + NODE_WIDTH + 3.0, distance + NODE_HEIGHT / 2.0));
-    let bend = (CELL_SIZE.0 - NODE_WIDTH) * 0.5;
-    let path = format!(
-        "M{} {}C{} {} {} {} {} {}",
-        from.0,
-        from.1,
-        from.0 - bend,
-        from.1,
-        to.0 + bend,
-        to.1,
-        to.0,
-        to.1
-    );
-    (path, (from.0 - bend, from.1 - 7.0))
+    let (from_y, to_y) = (wy + NODE_HEIGHT / 2.0, by + NODE_HEIGHT / 2.0);
+    let (to_x, bend) = (bx + NODE_WIDTH + 3.0, (CELL_SIZE.0 - NODE_WIDTH) * 0.5);
+    let path = format!("M{wx} {from_y}C{} {from_y} {} {to_y} {to_x} {to_y}", wx - bend, to_x + bend);
+    (path, (wx - bend, from_y - 7.0))
 }
 
 fn corner_radius(from: f64, to: f64) -> f64 {

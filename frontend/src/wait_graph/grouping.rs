@@ -13,16 +13,11 @@ const MIN_GROUP_SIZE: usize = 2;
 
 type EdgesBySession<'a> = HashMap<SessionId, Vec<&'a WaitEdge>>;
 
-/// Groups in `open` are expanded. Sessions in `keep` are always visible.
-pub fn build_diagram(graph: &WaitGraph, open: &BTreeSet<Node>, keep: &BTreeSet<SessionId>) -> Diagram {
-    let mut always_visible = keep.clone();
-    always_visible.extend(graph.sessions.iter().filter(|node| node.deadlocked).map(|node| node.session));
-    let mut grouping = Grouping {
-        waits: EdgesBySession::new(),
-        blocks: EdgesBySession::new(),
-        pinned: always_visible,
-        group_of: HashMap::new(),
-    };
+/// Groups in `open` are expanded. The selected session and those in a deadlock are always visible.
+pub fn build_diagram(graph: &WaitGraph, open: &BTreeSet<Node>, selected: Option<SessionId>) -> Diagram {
+    let deadlocked = graph.sessions.iter().filter(|node| node.deadlocked).map(|node| node.session);
+    let mut grouping =
+        Grouping { pinned: deadlocked.clone().chain(selected).collect(), ..Grouping::default() };
     for edge in &graph.edges {
         grouping.waits.entry(edge.waiter).or_default().push(edge);
         grouping.blocks.entry(edge.blocker).or_default().push(edge);
@@ -34,10 +29,7 @@ pub fn build_diagram(graph: &WaitGraph, open: &BTreeSet<Node>, keep: &BTreeSet<S
         Some(key) if !open.contains(key) => key.clone(),
         _ => Node::Session(session),
     };
-    let mut diagram = Diagram::default();
-    diagram
-        .deadlocked
-        .extend(graph.sessions.iter().filter(|node| node.deadlocked).map(|node| Node::Session(node.session)));
+    let mut diagram = Diagram { deadlocked: deadlocked.map(Node::Session).collect(), ..Diagram::default() };
     diagram.deadlocked.sort();
     let mut shown = BTreeSet::new();
     for node in &graph.sessions {
@@ -63,6 +55,7 @@ pub fn build_diagram(graph: &WaitGraph, open: &BTreeSet<Node>, keep: &BTreeSet<S
     diagram
 }
 
+#[derive(Default)]
 struct Grouping<'a> {
     waits: EdgesBySession<'a>,
     blocks: EdgesBySession<'a>,
@@ -96,10 +89,8 @@ impl<'a> Grouping<'a> {
             let mut seen = BTreeSet::new();
             while let Some((_, after)) = self.chain_link(at).filter(|_| seen.insert(at)) {
                 members.push(at);
-                match after {
-                    Some(after) => at = after.waiter,
-                    None => break,
-                }
+                let Some(after) = after else { break };
+                at = after.waiter;
             }
             self.add_group(&members, &Node::Group(head.blocker, head.lock.to_string()));
         }
@@ -155,7 +146,7 @@ mod tests {
 
     #[test]
     fn long_chain_is_grouped() {
-        let diagram = build_diagram(&chain(20), &BTreeSet::new(), &BTreeSet::new());
+        let diagram = build_diagram(&chain(20), &BTreeSet::new(), None);
         assert_eq!(drawn(&diagram), [0, 1, 2, 3]);
         let key = Node::Group(SessionId(0), "/locks/a".to_owned());
         assert_eq!(diagram.groups[&key].len(), 17);
@@ -165,24 +156,21 @@ mod tests {
 
     #[test]
     fn short_chain_is_not_grouped() {
-        assert_eq!(build_diagram(&chain(4), &BTreeSet::new(), &BTreeSet::new()).nodes.len(), 5);
+        assert_eq!(build_diagram(&chain(4), &BTreeSet::new(), None).nodes.len(), 5);
     }
 
     #[test]
     fn open_group_is_expanded() {
         let key = Node::Group(SessionId(0), "/locks/a".to_owned());
-        assert_eq!(build_diagram(&chain(20), &BTreeSet::from([key]), &BTreeSet::new()).nodes.len(), 21);
-        assert_eq!(
-            build_diagram(&chain(20), &BTreeSet::new(), &BTreeSet::from([SessionId(9)])).nodes.len(),
-            21
-        );
+        assert_eq!(build_diagram(&chain(20), &BTreeSet::from([key]), None).nodes.len(), 21);
+        assert_eq!(build_diagram(&chain(20), &BTreeSet::new(), Some(SessionId(9))).nodes.len(), 21);
     }
 
     #[test]
     fn chain_ends_at_holder_of_another_lock() {
         let mut edges: Vec<_> = (1..=10).map(|at| (at, at - 1, "a")).collect();
         edges.push((50, 5, "b"));
-        let diagram = build_diagram(&graph_of_edges(&edges), &BTreeSet::new(), &BTreeSet::new());
+        let diagram = build_diagram(&graph_of_edges(&edges), &BTreeSet::new(), None);
         assert!(drawn(&diagram).contains(&5));
         assert!(diagram.groups.keys().any(|key| *key == Node::Group(SessionId(5), "/locks/a".to_owned())));
     }
@@ -190,7 +178,7 @@ mod tests {
     #[test]
     fn many_waiters_are_grouped() {
         let edges: Vec<_> = (1..=30).map(|at| (at, 0, "a")).collect();
-        let diagram = build_diagram(&graph_of_edges(&edges), &BTreeSet::new(), &BTreeSet::new());
+        let diagram = build_diagram(&graph_of_edges(&edges), &BTreeSet::new(), None);
         assert_eq!(drawn(&diagram), [0, 1, 2, 3]);
         assert_eq!(diagram.edges.len(), 4);
     }
@@ -198,11 +186,11 @@ mod tests {
     #[test]
     fn deadlock_is_never_grouped() {
         let mut cycle = graph_of_edges(&(0..12).map(|at| (at, (at + 11) % 12, "a")).collect::<Vec<_>>());
-        assert_eq!(build_diagram(&cycle, &BTreeSet::new(), &BTreeSet::new()).nodes.len(), 12);
+        assert_eq!(build_diagram(&cycle, &BTreeSet::new(), None).nodes.len(), 12);
         for node in &mut cycle.sessions {
             node.deadlocked = true;
         }
-        assert_eq!(build_diagram(&cycle, &BTreeSet::new(), &BTreeSet::new()).nodes.len(), 12);
+        assert_eq!(build_diagram(&cycle, &BTreeSet::new(), None).nodes.len(), 12);
     }
 
     #[test]
@@ -212,10 +200,9 @@ mod tests {
         let before = graph_of_edges(&edges);
         edges.reverse();
         let after = graph_of_edges(&edges);
-        let empty = BTreeSet::new();
         assert_eq!(
-            build_diagram(&before, &empty, &BTreeSet::new()),
-            build_diagram(&after, &empty, &BTreeSet::new())
+            build_diagram(&before, &BTreeSet::new(), None),
+            build_diagram(&after, &BTreeSet::new(), None)
         );
     }
 }

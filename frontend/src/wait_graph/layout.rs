@@ -123,13 +123,8 @@ impl Grid {
     /// Uses the first row, starting at the blocker's, that is empty from `column` on.
     fn place_new(&mut self, key: &Node, column: usize, blocker_row: Option<usize>) {
         let first = blocker_row.unwrap_or(0);
-        let is_free = |row: &usize| match self.last_column.get(*row) {
-            Some(Some(last)) => *last < column,
-            _ => true,
-        };
-        let row = (first..=self.last_column.len().max(first))
-            .find(is_free)
-            .unwrap_or(self.last_column.len().max(first));
+        let is_used = |row: &usize| self.last_column.get(*row).is_some_and(|last| *last >= Some(column));
+        let row = first + (first..).take_while(is_used).count();
         self.place(key, Cell { column, row });
     }
 }
@@ -175,7 +170,6 @@ pub fn nearest_node(layout: &Layout, key: &Node, direction: Direction) -> Option
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use zooscope_protocol::SessionId;
 
@@ -183,7 +177,7 @@ mod tests {
     use crate::wait_graph::{build_diagram, graph_of_edges};
 
     fn diagram(edges: &[(i64, i64, &str)]) -> Diagram {
-        build_diagram(&graph_of_edges(edges), &BTreeSet::new(), &BTreeSet::new())
+        build_diagram(&graph_of_edges(edges), &BTreeSet::new(), None)
     }
 
     fn cell(layout: &Layout, session: i64) -> (usize, usize) {
@@ -235,7 +229,7 @@ mod tests {
         for node in &mut graph.sessions {
             node.deadlocked = (1..=3).contains(&node.session.0);
         }
-        let layout = compute_layout(&build_diagram(&graph, &BTreeSet::new(), &BTreeSet::new()), None);
+        let layout = compute_layout(&build_diagram(&graph, &BTreeSet::new(), None), None);
         assert_eq!([1, 3, 2].map(|session| cell(&layout, session)), [(0, 0), (1, 0), (2, 0)]);
         assert!(cell(&layout, 8).1 > 0);
     }
@@ -294,8 +288,7 @@ mod tests {
 
     #[test]
     fn transitive_waiters_end_in_a_cycle() {
-        let graph = graph_of_edges(&[(2, 1, "a"), (3, 2, "b"), (1, 3, "c"), (4, 3, "b"), (9, 8, "d")]);
-        let diagram = build_diagram(&graph, &BTreeSet::new(), &BTreeSet::new());
+        let diagram = diagram(&[(2, 1, "a"), (3, 2, "b"), (1, 3, "c"), (4, 3, "b"), (9, 8, "d")]);
         let sessions = |key| {
             transitive_waiters(&diagram, &node(key)).into_iter().filter_map(|key| key.session()).count()
         };
@@ -306,8 +299,7 @@ mod tests {
 
     #[test]
     fn arrows_select_nearest_node() {
-        let graph = graph_of_edges(&[(2, 1, "a"), (3, 1, "a"), (4, 3, "b")]);
-        let layout = compute_layout(&build_diagram(&graph, &BTreeSet::new(), &BTreeSet::new()), None);
+        let layout = compute_layout(&diagram(&[(2, 1, "a"), (3, 1, "a"), (4, 3, "b")]), None);
         assert_eq!(nearest_node(&layout, &node(1), Direction::Right), Some(node(2)));
         assert_eq!(nearest_node(&layout, &node(2), Direction::Down), Some(node(3)));
         assert_eq!(nearest_node(&layout, &node(4), Direction::Left), Some(node(3)));

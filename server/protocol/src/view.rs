@@ -395,7 +395,7 @@ pub struct FindingList {
 }
 
 /// The newest events.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Journal {
     /// The maximum number of events that are kept here.
     pub limit: u32,

@@ -1,6 +1,5 @@
 //! The holders and waiters of a lock over time, as a chart and as a table.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::html::Div;
@@ -80,13 +79,6 @@ fn held(contender: &RecordedContender) -> String {
     }
 }
 
-#[derive(Clone)]
-struct Loaded {
-    timeline: Arc<LockTimeline>,
-    /// Contenders that still exist end here.
-    at: Timestamp,
-}
-
 #[derive(Clone, PartialEq)]
 enum Content {
     Loading,
@@ -103,7 +95,8 @@ struct TimelineState {
     range: RwSignal<TimeRange>,
     /// The selected time. `None` for the newest.
     cursor: RwSignal<Option<Timestamp>>,
-    loaded: RwSignal<Option<Loaded>>,
+    /// With the time of its arrival. Contenders that still exist end there.
+    loaded: RwSignal<Option<(LockTimeline, Timestamp)>>,
     error: RwSignal<Option<String>>,
     running_requests: StoredValue<usize>,
     chart: NodeRef<Div>,
@@ -138,7 +131,7 @@ impl TimelineState {
                 Ok(timeline) => {
                     let at = untrack(|| self.clock.present());
                     self.error.set(None);
-                    self.loaded.set(Some(Loaded { timeline: Arc::new(timeline), at }));
+                    self.loaded.set(Some((timeline, at)));
                 }
                 Err(error) => self.error.set(Some(error.message())),
             }
@@ -187,7 +180,7 @@ impl TimelineState {
 
     /// Reads the loaded timeline. Reactive.
     fn with<T>(self, read: impl FnOnce(&LockTimeline, Timestamp) -> T) -> Option<T> {
-        self.loaded.with(|loaded| loaded.as_ref().map(|loaded| read(&loaded.timeline, loaded.at)))
+        self.loaded.with(|loaded| loaded.as_ref().map(|(timeline, at)| read(timeline, *at)))
     }
 
     fn gaps(self) -> Vec<(f64, f64)> {
@@ -241,10 +234,8 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
         Content::EmptyTable => empty_state(Icon::HISTORY, "No clients", text::NO_CONTENDERS_BODY),
     };
     let outdated = move || {
-        let error = state.error.get().filter(|_| state.loaded.with(Option::is_some));
-        error.map(
-            |error| view! { <p class="footnote warn" role="status">"Could not load this time. " {error}</p> },
-        )
+        let error = state.error.get().filter(|_| state.loaded.with(Option::is_some))?;
+        Some(view! { <p class="footnote warn" role="status">"Could not load this time. " {error}</p> })
     };
     view! {
         <div class="timeline" data-testid="timeline">
@@ -496,18 +487,14 @@ fn contender_table(state: TimelineState) -> AnyView {
     type Key = (Timestamp, String);
     let key = |contender: &RecordedContender| (contender.joined, contender.name.clone());
     let keys = Memo::new(move |_| {
-        let keys = |timeline: &LockTimeline, _: Timestamp| {
-            timeline.contenders.iter().rev().map(key).collect::<Vec<Key>>()
-        };
-        state.with(keys).unwrap_or_default()
+        let keys = state.with(|timeline, _| timeline.contenders.iter().rev().map(key).collect::<Vec<Key>>());
+        keys.unwrap_or_default()
     });
     let count = Memo::new(move |_| keys.with(Vec::len));
     let row = move |wanted: Key, index: Signal<usize>| {
         let contender = latest(move || {
-            let find = |timeline: &LockTimeline, _: Timestamp| {
-                timeline.contenders.iter().find(|contender| key(contender) == wanted).cloned()
-            };
-            state.with(find).flatten()
+            state
+                .with(|timeline, _| timeline.contenders.iter().find(|other| key(other) == wanted).cloned())?
         });
         let open = move || {
             if let Some(contender) = contender.get_untracked() {

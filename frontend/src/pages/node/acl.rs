@@ -118,15 +118,11 @@ impl EntryFields {
             }
             "" => {
                 let (scheme, id) = name.split_once(':').ok_or("Enter a scheme and an ID.")?;
-                return Ok(self.granted(scheme, id.to_owned()));
+                (scheme, id.to_owned())
             }
             scheme => (scheme, name),
         };
-        Ok(self.granted(scheme, id))
-    }
-
-    fn granted(self, scheme: &str, id: String) -> AclEntry {
-        AclEntry { scheme: scheme.to_owned(), id, permissions: self.permissions.get() }
+        Ok(AclEntry { scheme: scheme.to_owned(), id, permissions: self.permissions.get() })
     }
 }
 

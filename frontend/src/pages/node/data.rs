@@ -116,12 +116,8 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
     let formats = Memo::new(move |_| state.data.with(ZnodeData::formats));
     let format_control = move || {
         let options = formats.get().into_iter().map(|format| (format, format.name())).collect();
-        segmented_control(
-            "Format",
-            options,
-            move || state.format.get(),
-            move |format| state.select_format(format),
-        )
+        let choose = move |format| state.select_format(format);
+        segmented_control("Format", options, move || state.format.get(), choose)
     };
     let has_charsets =
         Memo::new(move |_| state.charset.get() != CHARSETS[0] || !state.data.with(ZnodeData::is_printable));

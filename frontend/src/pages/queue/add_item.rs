@@ -5,6 +5,7 @@ use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Action, Bytes, QueueKind};
 
 use crate::components::{guarded_button, input_dialog, segmented_control};
+use crate::format::{Draft, Encoding};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::parse_local_time;
 use crate::state::Reviews;
@@ -27,14 +28,12 @@ fn put_form(context: QueueContext) -> AnyView {
     let (has_priority, has_time) = (context.supports_priorities(), context.supports_delays());
     let has_id = context.queue.read().as_ref().is_some_and(|queue| queue.kind == QueueKind::Id);
     let put = move || {
-        let bytes = data.with(|data| {
-            if base64.get() {
-                let joined: String = data.split_whitespace().collect();
-                serde_json::from_value::<Bytes>(joined.into()).map_err(|_| "This is not valid base64.")
-            } else {
-                Ok(Bytes(data.clone().into_bytes()))
-            }
-        })?;
+        let bytes = if base64.get() {
+            let draft = Draft { encoding: Encoding::Base64, text: data.get() };
+            Bytes(draft.data().ok_or("This is not valid base64.")?)
+        } else {
+            Bytes(data.get().into_bytes())
+        };
         if bytes.0.len() > Put::MAX_DATA {
             return Err("The data must not exceed 32 KiB.");
         }

@@ -56,15 +56,11 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     // Clear the selection when the bulk action has started.
     let bulk_jobs = expect_context::<BulkJobs>();
     Effect::new(move |was_reviewing: Option<bool>| {
-        let (is_reviewing, is_running) = bulk_jobs.open.with(|open| match open {
-            Some(BulkSheet::Review(_)) => (true, false),
-            Some(BulkSheet::Job(_)) => (false, true),
-            None => (false, false),
-        });
-        if is_running && was_reviewing == Some(true) {
+        let dialog = bulk_jobs.open.read();
+        if matches!(*dialog, Some(BulkSheet::Job(_))) && was_reviewing == Some(true) {
             selection.clear();
         }
-        is_reviewing
+        matches!(*dialog, Some(BulkSheet::Review(_)))
     });
     let buttons = move || {
         let button = |texts, action| bulk_button(context, texts, action);

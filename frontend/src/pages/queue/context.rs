@@ -123,15 +123,6 @@ impl ItemSelection {
         self.all.set(true);
     }
 
-    /// Returns whether all were selected.
-    fn deselect_all(self) -> bool {
-        let was_all = self.all.get_untracked();
-        if was_all {
-            self.all.set(false);
-        }
-        was_all
-    }
-
     pub(crate) fn clear(self) {
         self.all.set(false);
         self.selected.update(BTreeMap::clear);
@@ -140,8 +131,8 @@ impl ItemSelection {
 
     /// With `range`, selects everything from the last selected item.
     pub(crate) fn toggle(self, name: &str, range: bool, order: &[Item]) {
-        if self.deselect_all() {
-            return;
+        if self.all.get_untracked() {
+            return self.all.set(false);
         }
         let position = |wanted: &str| order.iter().position(|item| item.name == wanted);
         let from = self.anchor.with_value(|anchor| anchor.as_deref().and_then(position)).filter(|_| range);
@@ -165,8 +156,8 @@ impl ItemSelection {
     }
 
     pub(crate) fn toggle_all(self, order: &[Item]) {
-        if self.deselect_all() {
-            return;
+        if self.all.get_untracked() {
+            return self.all.set(false);
         }
         self.selected.update(|selected| {
             if order.iter().all(|item| selected.contains_key(&item.name)) {

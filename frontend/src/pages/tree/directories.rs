@@ -93,17 +93,10 @@ impl OpenDirectories {
 
     pub(super) fn close(self, path: &str) {
         let prefix = format!("{path}/");
-        let mut closed = Vec::new();
+        let is_closed = |other: &str| other == path || other.starts_with(&prefix) || path == "/";
         self.windows.update(|windows| {
-            windows.retain(|window_path, window| {
-                let is_closed = window_path == path || window_path.starts_with(&prefix) || path == "/";
-                if is_closed {
-                    closed.push(*window);
-                }
-                !is_closed
-            });
+            windows.extract_if(|other, _| is_closed(other)).for_each(|(_, window)| self.unsubscribe(window));
         });
-        closed.into_iter().for_each(|window| self.unsubscribe(window));
     }
 
     /// Loads the directories again whose order or filter has changed.
@@ -174,20 +167,12 @@ impl OpenDirectories {
 
     fn swap_loaded_windows(self) {
         let is_loaded = |window: &Window| window.next.is_some_and(|next| self.stream.has_content(next));
-        let loaded: Vec<String> = self.windows.with(|windows| {
-            windows.iter().filter(|(_, window)| is_loaded(window)).map(|(path, _)| path.clone()).collect()
-        });
-        for path in loaded {
-            let mut replaced = None;
-            self.windows.update(|windows| {
-                if let Some(window) = windows.get_mut(&path)
-                    && let Some(next) = window.next.take()
-                {
-                    replaced = Some(std::mem::replace(&mut window.shown, next));
-                }
-            });
-            if let Some(replaced) = replaced {
-                self.stream.unsubscribe(replaced);
+        if !self.windows.with(|windows| windows.values().any(is_loaded)) {
+            return;
+        }
+        for window in self.windows.write().values_mut() {
+            if let Some(next) = window.next.take_if(|next| self.stream.has_content(*next)) {
+                self.stream.unsubscribe(std::mem::replace(&mut window.shown, next));
             }
         }
     }

@@ -31,12 +31,6 @@ pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> 
     .into_any()
 }
 
-/// The button in the panel of a znode.
-pub(crate) fn znode_menu_button(path: &str) -> AnyView {
-    let (dialogs, path) = (expect_context::<TreeDialogs>(), path.to_owned());
-    menu_button("0", move || dialogs.0.set(Some(TreeDialog::Menu(path.clone()))))
-}
-
 pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     let (router, reviews) = (expect_context::<Router>(), expect_context::<Reviews>());
     let cluster = expect_context::<ClusterState>();
@@ -45,7 +39,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     let node = Memo::new(move |_| view.read(|node: &Option<Box<Node>>| node.as_deref().cloned()).flatten());
     let title = view! { <h2 class="mono">{path_text(&path)}</h2> };
     let path = StoredValue::new(path);
-    let close = move || dialogs.0.set(None);
+    let close = move || dialogs.set(None);
 
     let disabled_reason = move |permission: &'static str, own_reason: fn(&Node) -> Option<&'static str>| {
         Memo::new(move |_| {
@@ -64,12 +58,12 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     let create = move || {
         let parent = path.get_value();
         close();
-        after_dialog_closes(move || dialogs.0.set(Some(TreeDialog::Create(parent))));
+        after_dialog_closes(move || dialogs.set(Some(TreeDialog::Create(parent))));
     };
     let export = move || {
         let Ok(path) = ZnodePath::parse(&path.read_value()) else { return };
         close();
-        after_dialog_closes(move || dialogs.0.set(Some(TreeDialog::Export(path))));
+        after_dialog_closes(move || dialogs.set(Some(TreeDialog::Export(path))));
     };
     let copy = move || {
         spawn_local(async move {

@@ -53,7 +53,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     let open_menu = move || {
         // The focus returns to the row.
         focus_row(&path.read_value());
-        dialogs.0.set(Some(TreeDialog::Menu(path.get_value())));
+        dialogs.set(Some(TreeDialog::Menu(path.get_value())));
     };
     let handle_key = move |event: web_sys::KeyboardEvent| {
         let (is_expanded, can_expand) = (is_open.get_untracked(), has_children.get_untracked());
