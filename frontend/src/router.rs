@@ -7,9 +7,8 @@ mod navigation;
 use std::sync::OnceLock;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::SignInError;
-use zooscope_protocol::{Event, EventKind};
+use zooscope_protocol::{Event, EventKind, Timestamp};
 
 pub use self::declaration::*;
 #[cfg(target_arch = "wasm32")]
@@ -67,7 +66,7 @@ impl Page {
         PAGES.iter().find(|(_, page, _)| *page == list).map_or("", |(.., name)| name)
     }
 
-    pub fn segment(&self) -> &'static str {
+    fn segment(&self) -> &'static str {
         match self {
             Self::Overview => "overview",
             Self::Locks => "locks",
@@ -168,23 +167,12 @@ impl Route {
             Some(pairs.remove(at).1)
         };
         let page = match screen {
-            "overview" => Page::Overview,
-            "locks" => Page::Locks,
             "lock" => Page::Lock(take("path")?),
-            "queues" => Page::Queues,
             "queue" => Page::Queue(take("path")?),
-            "waits" => Page::Waits,
-            "sessions" => Page::Sessions,
             "session" => Page::Session(take("id")?),
-            "findings" => Page::Findings,
-            "incidents" => Page::Incidents,
-            "recipes" => Page::Recipes,
             "tree" => Page::Tree(take("path")),
-            "search" => Page::Search,
-            "events" => Page::Events,
-            "approvals" => Page::Approvals,
             "audit" => Page::Audit(take("id")),
-            _ => return None,
+            _ => PAGES.iter().map(|(_, page, _)| page).find(|page| page.segment() == screen)?.clone(),
         };
         Some(Self { cluster: decode(cluster), page, query: pairs })
     }
@@ -250,13 +238,11 @@ pub fn site_url(path: &str) -> String {
     format!("{}{path}", BASE_PATH.get().map_or("", String::as_str))
 }
 
-pub(crate) fn parse_query(query: &str) -> Vec<(String, String)> {
+fn parse_query(query: &str) -> Vec<(String, String)> {
     let query = query.strip_prefix('?').unwrap_or(query);
     let parts = query.split('&').filter(|part| !part.is_empty());
-    parts
-        .map(|part| part.split_once('=').unwrap_or((part, "")))
-        .map(|(k, v)| (decode(k), decode(v)))
-        .collect()
+    let pairs = parts.map(|part| part.split_once('=').unwrap_or((part, "")));
+    pairs.map(|(key, value)| (decode(key), decode(value))).collect()
 }
 
 /// Everything that `encodeURIComponent` escapes.
@@ -268,7 +254,7 @@ pub fn encode(text: &str, keep_slashes: bool) -> String {
     utf8_percent_encode(text, if keep_slashes { ESCAPED_IN_QUERY } else { ESCAPED }).to_string()
 }
 
-pub fn decode(text: &str) -> String {
+fn decode(text: &str) -> String {
     percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
@@ -292,10 +278,8 @@ pub fn return_url(query: &str) -> String {
 
 /// The error of the identity provider's redirect.
 pub fn parse_sign_in_error(query: &str) -> Option<SignInError> {
-    parse_query(query)
-        .into_iter()
-        .find(|(key, _)| key == "why")
-        .and_then(|(_, reason)| SignInError::from_name(&reason))
+    let (_, reason) = parse_query(query).into_iter().find(|(key, _)| key == "why")?;
+    SignInError::from_name(&reason)
 }
 
 #[cfg(test)]
@@ -408,11 +392,9 @@ mod tests {
     #[test]
     fn only_known_errors_are_shown() {
         assert_eq!(parse_sign_in_error("?why=no_role&back=/c/eu"), Some(SignInError::NoRole));
-        assert!(
-            SignInError::ALL
-                .iter()
-                .all(|one| parse_sign_in_error(&format!("why={}", one.name())) == Some(*one))
-        );
+        for error in SignInError::ALL {
+            assert_eq!(parse_sign_in_error(&format!("why={}", error.name())), Some(error));
+        }
         for query in ["", "?back=/c/eu", "?why=", "?why=call+0800", "?why=<b>"] {
             assert_eq!(parse_sign_in_error(query), None, "{query}");
         }

@@ -29,12 +29,7 @@ impl Assets {
         self.write(name, &file, content)
     }
 
-    /// Writes a file whose name the generated script already contains.
-    pub(crate) fn add_unhashed(&mut self, name: &str, content: &[u8]) -> Result<()> {
-        self.write(name, name, content)
-    }
-
-    fn write(&mut self, name: &str, file: &str, content: &[u8]) -> Result<()> {
+    pub(crate) fn write(&mut self, name: &str, file: &str, content: &[u8]) -> Result<()> {
         let path = self.directory.join(file);
         if let Some(parent) = path.parent() {
             fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;

@@ -71,7 +71,9 @@ fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> R
     assets.add("site.wasm", &files::read(&bindings.join("site_bg.wasm"))?)?;
     assets.add("site.js", &files::read(&bindings.join("site.js"))?)?;
     for path in files::list_files(&bindings.join("snippets"))? {
-        assets.add_unhashed(&files::relative_name(bindings, &path)?, &files::read(&path)?)?;
+        // No hash, because the generated script already contains the name.
+        let name = files::relative_name(bindings, &path)?;
+        assets.write(&name, &name, &files::read(&path)?)?;
     }
 
     for script in ["theme.js", "sinks.js", "boot.js"] {

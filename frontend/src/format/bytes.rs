@@ -118,19 +118,10 @@ fn hex(data: &[u8], max: usize) -> String {
         if text.len() > max {
             break;
         }
-        text.push_str(&format!("{:06x}  ", index * 16));
-        for column in 0..16 {
-            match line.get(column) {
-                Some(byte) => text.push_str(&format!("{byte:02x} ")),
-                None => text.push_str("   "),
-            }
-            if column == 7 {
-                text.push(' ');
-            }
-        }
-        text.push(' ');
-        let shown = |byte: &u8| if (0x20..0x7f).contains(byte) { *byte as char } else { '·' };
-        text.extend(line.iter().map(shown));
+        let digits = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x} ")).collect::<String>();
+        let (left, right) = line.split_at(line.len().min(8));
+        text.push_str(&format!("{:06x}  {:24} {:24} ", index * 16, digits(left), digits(right)));
+        text.extend(line.iter().map(|byte| if (0x20..0x7f).contains(byte) { *byte as char } else { '·' }));
         text.push('\n');
     }
     text

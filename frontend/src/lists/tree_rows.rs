@@ -28,6 +28,7 @@ pub struct Row {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Run {
+    first_row: usize,
     parent: String,
     depth: usize,
     from: usize,
@@ -84,15 +85,14 @@ impl TreeRows {
     pub fn new(open: BTreeMap<String, Directory>) -> Self {
         let mut tree = Self { runs: Vec::new(), names: open, length: 0 };
         tree.push("", 0, 0, 1, 1);
-        if tree.names.contains_key("/") {
-            tree.append_children("/", 1);
-        }
+        tree.append_children("/", 1);
         tree
     }
 
     fn push(&mut self, parent: &str, depth: usize, from: usize, length: usize, siblings: usize) {
         if length > 0 {
-            self.runs.push(Run { parent: parent.to_owned(), depth, from, length, siblings });
+            let parent = parent.to_owned();
+            self.runs.push(Run { first_row: self.length, parent, depth, from, length, siblings });
             self.length += length;
         }
     }
@@ -130,21 +130,17 @@ impl TreeRows {
         self.length == 0
     }
 
+    /// The runs in a range of rows, each with the indexes of its children in that range.
+    fn runs_in(&self, range: Range<usize>) -> impl Iterator<Item = (&Run, Range<usize>)> {
+        self.runs.iter().take_while(move |run| run.first_row < range.end).filter_map(move |run| {
+            let child = |row: usize| run.from + row.saturating_sub(run.first_row).min(run.length);
+            let children = child(range.start)..child(range.end);
+            (!children.is_empty()).then_some((run, children))
+        })
+    }
+
     pub fn rows(&self, range: Range<usize>) -> Vec<Row> {
-        let mut rows = Vec::with_capacity(range.len());
-        let mut at = 0;
-        for run in &self.runs {
-            let first = range.start.max(at);
-            let end = range.end.min(at + run.length);
-            for position in first..end.max(first) {
-                rows.push(self.row(run, run.from + position - at));
-            }
-            at += run.length;
-            if at >= range.end {
-                break;
-            }
-        }
-        rows
+        self.runs_in(range).flat_map(|(run, children)| children.map(|index| self.row(run, index))).collect()
     }
 
     fn row(&self, run: &Run, index: usize) -> Row {
@@ -164,29 +160,17 @@ impl TreeRows {
         let name = &path[parent.len() + usize::from(parent != "/")..];
         let loaded = directory.names.iter().position(|loaded| loaded == name)?;
         let index = directory.start + loaded;
-        let mut at = 0;
-        for run in &self.runs {
-            if run.parent == parent && (run.from..run.from + run.length).contains(&index) {
-                return Some(at + index - run.from);
-            }
-            at += run.length;
-        }
-        None
+        let has_child =
+            |run: &&Run| run.parent == parent && (run.from..run.from + run.length).contains(&index);
+        self.runs.iter().find(has_child).map(|run| run.first_row + index - run.from)
     }
 
     /// The range of children that is visible, by directory.
     pub fn visible_children(&self, range: Range<usize>) -> BTreeMap<String, Range<usize>> {
         let mut shown: BTreeMap<String, Range<usize>> = BTreeMap::new();
-        let mut at = 0;
-        for run in &self.runs {
-            let first = range.start.max(at);
-            let end = range.end.min(at + run.length);
-            if first < end && !run.parent.is_empty() {
-                let part = run.from + first - at..run.from + end - at;
-                let merged = shown.entry(run.parent.clone()).or_insert_with(|| part.clone());
-                *merged = merged.start.min(part.start)..merged.end.max(part.end);
-            }
-            at += run.length;
+        for (run, part) in self.runs_in(range).filter(|(run, _)| !run.parent.is_empty()) {
+            let merged = shown.entry(run.parent.clone()).or_insert_with(|| part.clone());
+            *merged = merged.start.min(part.start)..merged.end.max(part.end);
         }
         shown
     }

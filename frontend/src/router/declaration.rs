@@ -16,15 +16,10 @@ pub fn declaration_route(cluster: &str, lock: &Lock, members: &[Member]) -> Opti
     (lock.confidence == Confidence::Likely && lock.hands_off.is_none()).then_some(())?;
     let prefix = |member: &Member| {
         member.sequence?;
-        member
-            .name
-            .len()
-            .checked_sub(SEQUENCE_DIGITS)
-            .and_then(|end| member.name.get(..end))
-            .map(str::to_owned)
+        let end = member.name.len().checked_sub(SEQUENCE_DIGITS)?;
+        member.name.get(..end).map(str::to_owned)
     };
-    let prefixes: Option<Vec<String>> = members.iter().map(prefix).collect();
-    let mut prefixes = prefixes?;
+    let mut prefixes = members.iter().map(prefix).collect::<Option<Vec<_>>>()?;
     prefixes.dedup();
     // The common part of the names is unknown with a single member.
     let prefix = match prefixes.as_slice() {

@@ -65,11 +65,8 @@ fn write_fields(mut data: &[u8], depth: usize, max: usize, text: &mut String) {
     }
 }
 
-fn write_hex<'a>(bytes: impl Iterator<Item = &'a u8>, text: &mut String) -> Option<()> {
-    for byte in bytes {
-        write!(text, "{byte:02x}").ok()?;
-    }
-    Some(())
+fn write_hex<'a>(mut bytes: impl Iterator<Item = &'a u8>, text: &mut String) -> Option<()> {
+    bytes.try_for_each(|byte| write!(text, "{byte:02x}")).ok()
 }
 
 /// Reads the number and the value of the next field. `None` at the end and if it is invalid.
