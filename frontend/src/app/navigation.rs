@@ -21,10 +21,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let stream = expect_context::<Stream>();
     let cluster = expect_context::<ClusterState>();
     let user = expect_context::<CurrentUser>();
-    let view = use_view(move || {
-        let name = router.cluster();
-        (!name.is_empty()).then_some((name, View::Overview))
-    });
+    let view = use_view(|| View::Overview);
     let count = move |read: fn(&Overview) -> Badge| {
         Memo::new(move |_| if view.is_ready() { view.read(read).flatten() } else { None })
     };

@@ -191,7 +191,7 @@ fn GlobalSearch() -> impl IntoView {
     let search = move |view: fn(String) -> View| {
         use_view(move || {
             let query = Some(query.read().trim().to_owned()).filter(|query| !query.is_empty())?;
-            Some((router.cluster(), view(query)))
+            Some(view(query))
         })
     };
     let locks = search(|query| View::Locks { query, sort: Default::default(), limit: MAX_RESULTS_PER_KIND });

@@ -9,7 +9,6 @@ use zooscope_protocol::{
 };
 
 use crate::components::dynamic;
-use crate::router::Router;
 use crate::state::{ClusterState, Reviews, item_identity, member_identity, use_view};
 use crate::text;
 
@@ -169,13 +168,10 @@ pub(crate) fn release_position(membership: Memo<Option<LockMembership>>) -> AnyV
 }
 
 pub(crate) fn release_at(lock: ZnodePath, member: ZnodePath) -> AnyView {
-    let router = expect_context::<Router>();
-    let view = use_view(move || Some((router.cluster(), View::Lock { path: lock.clone() })));
-    let lock = Memo::new(move |_| view.read(|detail: &LockDetail| detail.lock.as_deref().cloned()).flatten());
+    let view = use_view(move || View::Lock { path: lock.clone() });
+    let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
     let is_member = move |holder: &&Member| holder.path == member;
-    let holder = Memo::new(move |_| {
-        view.read(|detail: &LockDetail| detail.holders.iter().find(&is_member).cloned()).flatten()
-    });
+    let holder = view.select(move |detail: &LockDetail| detail.holders.iter().find(&is_member).cloned());
     release_member(RELEASE_LOCK, lock, holder)
 }
 

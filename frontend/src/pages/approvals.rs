@@ -14,7 +14,7 @@ use crate::components::{
 };
 use crate::format::{Level, json_name};
 use crate::router::{Page, Route, Router};
-use crate::state::{CurrentUser, Reviews, Toasts, use_view};
+use crate::state::{CurrentUser, Reviews, Toasts, use_cluster_view};
 use crate::{api, text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -198,7 +198,7 @@ fn znode_comparison(
     on_change: impl Fn() + Copy + 'static,
 ) -> Dynamic {
     let (cluster, path) = (cluster.to_owned(), original.path.clone());
-    let view = use_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
+    let view = use_cluster_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
     let stat = Memo::new(move |_| {
         view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| (node.stat, node.path.clone())))
     });

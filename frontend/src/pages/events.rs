@@ -44,12 +44,8 @@ const COLUMNS: &[Column<Event>] = &[
 pub(crate) fn Events() -> impl IntoView {
     let router = expect_context::<Router>();
     let filter = Memo::new(move |_| EventFilter::parse(&router.query("q")));
-    let view = use_view(move || {
-        Some((
-            router.cluster(),
-            View::Journal { path: filter.with(EventFilter::common_path), limit: MAX_EVENTS },
-        ))
-    });
+    let view =
+        use_view(move || View::Journal { path: filter.with(EventFilter::common_path), limit: MAX_EVENTS });
     let current = Memo::new(move |_| view.read(|journal: &Journal| Arc::new(journal.clone())));
     // A paused list keeps its events, even if the server has dropped them.
     let paused_list = RwSignal::new(None::<Arc<Journal>>);
@@ -204,7 +200,7 @@ pub(crate) fn recent_events(title: &'static str, path: ZnodePath, limit: u32) ->
 fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
     let router = expect_context::<Router>();
     let scope = (!path.is_root()).then(|| path.clone());
-    let view = use_view(move || Some((router.cluster(), View::Journal { path: scope.clone(), limit })));
+    let view = use_view(move || View::Journal { path: scope.clone(), limit });
     // Connection events belong to the whole cluster.
     let is_root = path.is_root();
     let is_relevant = move |event: &&Event| is_root || event.kind != EventKind::Status;

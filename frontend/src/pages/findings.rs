@@ -25,9 +25,8 @@ pub(crate) fn Findings() -> impl IntoView {
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);
     let code = Memo::new(move |_| Some(router.query("code")).filter(|code| !code.is_empty()));
-    let view =
-        use_view(move || Some((router.cluster(), View::Findings { code: code.get(), limit: limit.get() })));
-    let rows = Memo::new(move |_| view.read(|list: &FindingList| list.rows.clone()).unwrap_or_default());
+    let view = use_view(move || View::Findings { code: code.get(), limit: limit.get() });
+    let rows = view.select(|list: &FindingList| list.rows.clone());
     let counts = Memo::new(move |_| view.read(|list: &FindingList| (list.total, list.counts.clone())));
     let state = Memo::new(move |_| (view.is_ready(), rows.with(Vec::is_empty), code.with(Option::is_some)));
     let total = move || counts.read().as_ref().map(|(_, counts)| sum(counts));

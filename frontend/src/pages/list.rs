@@ -80,7 +80,7 @@ pub(crate) fn use_list(view: impl Fn(String, u32) -> View + Send + Sync + 'stati
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);
     let query = Memo::new(move |_| router.query("q").trim().to_owned());
-    let view = use_view(move || Some((router.cluster(), view(query.get(), limit.get()))));
+    let view = use_view(move || view(query.get(), limit.get()));
     ListData { view, limit, query }
 }
 
@@ -100,9 +100,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
     let total = Memo::new(move |_| loaded.read().as_ref().map(|(_, total)| *total));
     let ready = Memo::new(move |_| view.is_ready());
     let handle = ListHandle::new();
-    // A different limit does not change the list.
-    let source = move || view.source().map(|(cluster, view)| (cluster, view.with_limit(0)));
-    let ordered = handle.stable_order(keys, source);
+    let ordered = handle.stable_order(keys, move || view.source());
     let count = Memo::new(move |_| ordered.read().keys.len());
     load_more_rows(
         limit,

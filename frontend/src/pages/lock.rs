@@ -30,16 +30,15 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         return error_state("No lock at this path", "There is no page at this address.");
     };
     let subscribed_path = znode.clone();
-    let view = use_view(move || Some((router.cluster(), View::Lock { path: subscribed_path.clone() })));
-    let lock = Memo::new(move |_| view.read(|detail: &LockDetail| detail.lock.as_deref().cloned()).flatten());
+    let view = use_view(move || View::Lock { path: subscribed_path.clone() });
+    let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
     let holder = Memo::new(move |_| members(view, true).into_iter().next());
     let state = Memo::new(move |_| (view.is_ready(), lock.with(Option::is_some)));
     let findings =
         Memo::new(move |_| lock.read().as_ref().map(|lock| lock.findings.clone()).unwrap_or_default());
     let hands_off = Memo::new(move |_| lock.read().as_ref()?.hands_off.clone());
-    let because = Memo::new(move |_| {
-        view.read(|detail: &LockDetail| detail.because.clone()).filter(|because| !because.is_empty())
-    });
+    let because =
+        view.select(|detail: &LockDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
     let declare = Memo::new(move |_| {
         let route = |detail: &LockDetail| {
             let members = detail.holders.iter().chain(&detail.waiters).take(INITIAL_MEMBERS);

@@ -15,7 +15,7 @@ use crate::format::{Level, format_number, member_name, or_unknown, recipe_summar
 use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
 use crate::pages::lock::lock_page;
 use crate::pages::{HELD_LONG, WAITING_LONG, lock_duration_level};
-use crate::router::{Page, Router};
+use crate::router::Page;
 use crate::state::use_view;
 use crate::text;
 
@@ -85,19 +85,13 @@ struct RootBlockers(Memo<HashSet<SessionId>>);
 
 #[component]
 pub(crate) fn Locks() -> impl IntoView {
-    let router = expect_context::<Router>();
     let (sort, sort_options) = sort_control(&SORTS);
     let data = use_list(move |query, limit| View::Locks { query, sort: sort.get(), limit });
     // Root blockers come from the wait graph. Subscribe only if any client waits.
-    let contended = Memo::new(move |_| {
-        data.view.read(|list: &LockList| list.rows.iter().any(|lock| lock.blocked > 0)) == Some(true)
-    });
-    let waits = use_view(move || contended.get().then(|| (router.cluster(), View::Waits)));
-    provide_context(RootBlockers(Memo::new(move |_| {
-        let roots = |graph: &WaitGraph| {
-            graph.sessions.iter().filter(|node| node.root).map(|node| node.session).collect()
-        };
-        waits.read(roots).unwrap_or_default()
+    let contended = data.view.select(|list: &LockList| list.rows.iter().any(|lock| lock.blocked > 0));
+    let waits = use_view(move || contended.get().then_some(View::Waits));
+    provide_context(RootBlockers(waits.select(move |graph: &WaitGraph| {
+        graph.sessions.iter().filter(|node| node.root).map(|node| node.session).collect()
     })));
     let list = List {
         class: "t-locks",

@@ -37,8 +37,8 @@ pub(crate) fn node_panel(
         return error_state("Znode not found", "There is no page at this address.");
     };
     let subscribed_path = znode.clone();
-    let view = use_view(move || Some((router.cluster(), View::Node { path: subscribed_path.clone() })));
-    let node = Memo::new(move |_| view.read(|node: &Option<Box<Node>>| node.as_deref().cloned()).flatten());
+    let view = use_view(move || View::Node { path: subscribed_path.clone() });
+    let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
     let fetched = RwSignal::new(None::<Result<Node, ApiError>>);
     let max_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
     // Fields that change with the data or the ACL, but not with the children.

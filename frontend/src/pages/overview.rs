@@ -19,8 +19,7 @@ use crate::text;
 
 #[component]
 pub(crate) fn Overview() -> impl IntoView {
-    let router = expect_context::<Router>();
-    let view = use_view(move || Some((router.cluster(), View::Overview)));
+    let view = use_view(move || View::Overview);
     let summary = Memo::new(move |_| view.read(Summary::clone));
     let ready = Memo::new(move |_| view.is_ready());
     let deadlocks = Memo::new(move |_| {

@@ -40,11 +40,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         return error_state("No queue at this path", "There is no page at this address.");
     };
     let (limit, queue_path) = (RwSignal::new(FIRST_ROWS), znode.clone());
-    let view = use_view(move || {
-        Some((router.cluster(), View::Queue { path: znode.clone(), start: 0, limit: limit.get() }))
-    });
-    let queue =
-        Memo::new(move |_| view.read(|detail: &QueueDetail| detail.queue.as_deref().cloned()).flatten());
+    let view = use_view(move || View::Queue { path: znode.clone(), start: 0, limit: limit.get() });
+    let queue = view.select(|detail: &QueueDetail| detail.queue.as_deref().cloned());
     let filter = Memo::new(move |_| filter_text(router).to_lowercase());
     let keys = Memo::new(move |_| {
         let filter = filter.read();
@@ -54,7 +51,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         };
         view.read(matching).unwrap_or_default()
     });
-    let loaded = Memo::new(move |_| view.read(|detail: &QueueDetail| detail.items.len()).unwrap_or(0));
+    let loaded = view.select(|detail: &QueueDetail| detail.items.len());
     let handle = ListHandle::new();
     let length = Memo::new(move |_| keys.with(Vec::len));
     let depth = move || queue.read().as_ref().map_or(0, |queue| queue.depth);
@@ -75,9 +72,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let findings =
         Memo::new(move |_| queue.read().as_ref().map(|queue| queue.findings.clone()).unwrap_or_default());
     let hands_off = Memo::new(move |_| queue.read().as_ref()?.hands_off.clone());
-    let because = Memo::new(move |_| {
-        view.read(|detail: &QueueDetail| detail.because.clone()).filter(|because| !because.is_empty())
-    });
+    let because =
+        view.select(|detail: &QueueDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
     let kind =
         ListKind { role: "grid", class: "t-items", label: "Items in processing order", one_line: false };
     let row = move |name: String, index: Signal<usize>| row(context, keys, name, index, open_item, findings);

@@ -18,18 +18,13 @@ const REMEDY_KINDS: [RemedyKind; 3] = [RemedyKind::Revoke, RemedyKind::Stop, Rem
 pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoView + use<> {
     let lock = lock.clone();
     // In the order of the holders above.
-    let paths = Memo::new(move |_| {
-        let holders_with_remedies = |detail: &LockDetail| {
-            let has_remedies =
-                |holder: &&Member| detail.remedies.iter().any(|remedies| remedies.path == holder.path);
-            detail.holders.iter().filter(has_remedies).map(|holder| holder.path.clone()).collect::<Vec<_>>()
-        };
-        view.read(holders_with_remedies).unwrap_or_default()
+    let paths = view.select(move |detail: &LockDetail| {
+        let has_remedies =
+            |holder: &&Member| detail.remedies.iter().any(|remedies| remedies.path == holder.path);
+        detail.holders.iter().filter(has_remedies).map(|holder| holder.path.clone()).collect::<Vec<_>>()
     });
-    let without_remedies = Memo::new(move |_| {
-        let count = |detail: &LockDetail| detail.holders.len().saturating_sub(detail.remedies.len());
-        view.read(count).unwrap_or(0)
-    });
+    let without_remedies =
+        view.select(move |detail: &LockDetail| detail.holders.len().saturating_sub(detail.remedies.len()));
     let has_any = Memo::new(move |_| !paths.read().is_empty());
     dynamic(move || {
         let lock = lock.clone();
@@ -47,21 +42,16 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
 
 fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bool) -> AnyView {
     let holder_path = path.clone();
-    let member = Memo::new(move |_| {
-        let find =
-            |detail: &LockDetail| detail.holders.iter().find(|holder| holder.path == holder_path).cloned();
-        view.read(find).flatten()
+    let member = view.select(move |detail: &LockDetail| {
+        detail.holders.iter().find(|holder| holder.path == holder_path).cloned()
     });
     let name = latest(move || member.read().as_ref().map(member_name));
     let holder_path = path.clone();
     let remedy = move |kind: RemedyKind| {
         let holder_path = holder_path.clone();
-        let remedy = Memo::new(move |_| {
-            let find = |detail: &LockDetail| {
-                let remedies = detail.remedies.iter().find(|remedies| remedies.path == holder_path)?;
-                remedies.remedies.iter().find(|remedy| remedy.kind == kind).cloned()
-            };
-            view.read(find).flatten()
+        let remedy = view.select(move |detail: &LockDetail| {
+            let remedies = detail.remedies.iter().find(|remedies| remedies.path == holder_path)?;
+            remedies.remedies.iter().find(|remedy| remedy.kind == kind).cloned()
         });
         remedy_row(lock, kind, remedy, member)
     };
@@ -139,7 +129,7 @@ pub(crate) fn findings_with_cures(
     lock: &ZnodePath,
     findings: Memo<Vec<Finding>>,
 ) -> impl IntoView + use<> {
-    let cures = Memo::new(move |_| view.read(|detail: &LockDetail| detail.cures.clone()).unwrap_or_default());
+    let cures = view.select(|detail: &LockDetail| detail.cures.clone());
     let lock = lock.clone();
     dynamic(move || {
         let mut remaining = cures.get();
@@ -163,12 +153,9 @@ fn cures_finding(remedy: &Remedy, finding: &Finding) -> bool {
 
 fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     let target = remedy.target.as_ref().map(|target| target.path.clone());
-    let member = Memo::new(move |_| {
-        let find = |detail: &LockDetail| {
-            let mut members = detail.waiters.iter().chain(&detail.holders);
-            members.find(|member| Some(&member.path) == target.as_ref()).cloned()
-        };
-        view.read(find).flatten()
+    let member = view.select(move |detail: &LockDetail| {
+        let mut members = detail.waiters.iter().chain(&detail.holders);
+        members.find(|member| Some(&member.path) == target.as_ref()).cloned()
     });
     let title = if remedy.offered { "Repair" } else { "Cannot be repaired now" };
     let (reason, offered) = (remedy.why.clone(), remedy.offered);

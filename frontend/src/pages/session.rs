@@ -23,8 +23,8 @@ pub(crate) fn session_page(id: String) -> AnyView {
         return view! { <section class="page">{error_state("Session not found", text::NO_ID_BODY)}</section> }
             .into_any();
     };
-    let view = use_view(move || Some((router.cluster(), View::Session { session: wanted })));
-    let detail = Memo::new(move |_| view.read(SessionDetail::clone).unwrap_or_default());
+    let view = use_view(move || View::Session { session: wanted });
+    let detail = view.select(SessionDetail::clone);
     let session = Memo::new(move |_| detail.read().session.as_deref().cloned());
     let holds = Memo::new(move |_| detail.read().holds.clone());
     let waits = Memo::new(move |_| detail.read().waits.clone());

@@ -21,8 +21,8 @@ use crate::text;
 pub(crate) fn Waits() -> impl IntoView {
     let router = expect_context::<Router>();
     let selected = Memo::new(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
-    let view = use_view(move || Some((router.cluster(), View::Waits)));
-    let waits = Memo::new(move |_| view.read(WaitGraph::clone).unwrap_or_default());
+    let view = use_view(move || View::Waits);
+    let waits = view.select(WaitGraph::clone);
     let deadlocks = Memo::new(move |_| waits.read().deadlocks.clone());
     let count = Memo::new(move |_| waits.read().sessions.len());
     let omitted = Memo::new(move |_| waits.read().left_out);

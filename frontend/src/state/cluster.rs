@@ -21,7 +21,7 @@ pub(crate) struct ClusterState {
 
 impl ClusterState {
     pub(crate) fn follow(stream: Stream, history: History, user: CurrentUser, name: Signal<String>) -> Self {
-        let view = use_view(move || Some((name.get(), View::Status)).filter(|(name, _)| !name.is_empty()));
+        let view = use_view(|| View::Status);
         let info = Memo::new(move |_| view.read(ClusterInfo::clone));
         let status = Memo::new(move |_| connection_status(stream, history, &name.get(), info.get().as_ref()));
         let disabled_reason = Memo::new(move |_| {

@@ -25,7 +25,7 @@ use zooscope_protocol::{
 
 use crate::api;
 use crate::connection_status::reconnect_delay_ms;
-use crate::router::site_url;
+use crate::router::{Router, site_url};
 use crate::state::{Clock, browser_time_ms};
 
 const SUBPROTOCOL: &str = "zooscope.v1";
@@ -380,9 +380,17 @@ fn has_past(view: &View) -> bool {
     !matches!(view, View::Status | View::Children(_) | View::Node { .. } | View::Journal { .. })
 }
 
+/// Like [`use_cluster_view`], for the cluster of the page.
+pub(crate) fn use_view<V: Into<Option<View>>>(view: impl Fn() -> V + Send + Sync + 'static) -> ViewHandle {
+    let router = expect_context::<Router>();
+    use_cluster_view(move || Some((router.route()?.cluster, view().into()?)))
+}
+
 /// Subscribes to a view while the calling component is mounted, at the moment that the page shows. When the view
 /// changes, the old content stays visible until the new content arrives.
-pub(crate) fn use_view(view: impl Fn() -> Option<(String, View)> + Send + Sync + 'static) -> ViewHandle {
+pub(crate) fn use_cluster_view(
+    view: impl Fn() -> Option<(String, View)> + Send + Sync + 'static,
+) -> ViewHandle {
     let stream = expect_context::<Stream>();
     let unavailable = use_context().map(|ClusterUnavailable(unavailable)| unavailable);
     let handle =
@@ -437,11 +445,20 @@ impl ViewHandle {
         self.with(|content| content.and_then(C::of).map(read))
     }
 
+    /// A part of the content that notifies only when it changes. The default value until the content has arrived.
+    pub(crate) fn select<C: ViewContent, T: Default + PartialEq + Send + Sync + 'static>(
+        self,
+        part: impl Fn(&C) -> T + Send + Sync + 'static,
+    ) -> Memo<T> {
+        Memo::new(move |_| self.read(&part).unwrap_or_default())
+    }
+
+    /// Identifies the shown list. A different limit does not make it another one.
     pub(crate) fn source(self) -> Option<(String, View)> {
         let shown = self.shown_id.get()?;
         self.stream.inner.with_value(|inner| {
             let replica = inner.replica.borrow();
-            replica.view(shown).map(|(cluster, view)| (cluster.to_owned(), view.clone()))
+            replica.view(shown).map(|(cluster, view)| (cluster.to_owned(), view.clone().with_limit(0)))
         })
     }
 

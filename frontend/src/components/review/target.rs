@@ -8,7 +8,7 @@ use zooscope_protocol::{Action, Content, View};
 
 use crate::browser::{scoped_interval, throttled};
 use crate::components::change_count;
-use crate::state::{ClusterState, Review, Stage, ViewHandle, member_identity, use_view};
+use crate::state::{ClusterState, Review, Stage, ViewHandle, member_identity, use_cluster_view};
 
 /// Plans expire after two minutes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
@@ -19,7 +19,7 @@ pub(crate) fn replan_on_change(
     stage: RwSignal<Stage>,
     plan: impl Fn() + Copy + 'static,
 ) -> ViewHandle {
-    let target = use_view(move || {
+    let target = use_cluster_view(move || {
         let review = review.read_value();
         let view = match &review.action {
             Action::Release(_) | Action::Revoke(_) => View::Lock { path: review.subject.clone() },
@@ -29,16 +29,15 @@ pub(crate) fn replan_on_change(
         Some((review.cluster.clone(), view))
     });
     // Consumers may take an item without changing its znode.
-    let queue = use_view(move || {
+    let queue = use_cluster_view(move || {
         let Review { cluster, action, subject, .. } = review.get_value();
         match action {
             Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Cure(_) => None,
             _ => Some((cluster, View::Queue { path: subject, start: 0, limit: 1 })),
         }
     });
-    let in_flight = Memo::new(move |_| {
-        queue.read(|detail: &QueueDetail| detail.queue.as_ref().and_then(|queue| queue.in_flight)).flatten()
-    });
+    let in_flight =
+        queue.select(move |detail: &QueueDetail| detail.queue.as_ref().and_then(|queue| queue.in_flight));
     // Plan again after a connection loss.
     let cluster = expect_context::<ClusterState>();
     let is_connected = Memo::new(move |_| cluster.disabled_reason.with(Option::is_none));

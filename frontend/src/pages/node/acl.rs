@@ -182,9 +182,8 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
 
 /// Selects the znode alone or its whole subtree. Hidden if it has no children.
 fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
-    let router = expect_context::<Router>();
-    let view = use_view(move || Some((router.cluster(), View::Children(ChildRange::first(path.clone(), 1)))));
-    let below = Memo::new(move |_| view.read(|list: &ChildList| list.descendants).unwrap_or(0));
+    let view = use_view(move || View::Children(ChildRange::first(path.clone(), 1)));
+    let below = view.select(|list: &ChildList| list.descendants);
     let has_children = Memo::new(move |_| below.get() > 0);
     let option = move |value: bool, testid: &'static str, label: AnyView| {
         view! {

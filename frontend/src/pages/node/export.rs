@@ -28,9 +28,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let router = expect_context::<Router>();
     let user = expect_context::<CurrentUser>();
     let subscribed_path = path.clone();
-    let view = use_view(move || {
-        Some((router.cluster(), View::Children(ChildRange::first(subscribed_path.clone(), 1))))
-    });
+    let view = use_view(move || View::Children(ChildRange::first(subscribed_path.clone(), 1)));
     let size = move || {
         view.read(|list: &ChildList| {
             let znodes = list.descendants + 1;

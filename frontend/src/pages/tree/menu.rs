@@ -7,7 +7,6 @@ use zooscope_protocol::{Action, Node, Target, View, ZnodePath};
 use super::{TreeDialog, TreeDialogs};
 use crate::browser::after_dialog_closes;
 use crate::components::{Icon, dialog_head, icon, menu_choice, modal, path_text, write_clipboard};
-use crate::router::Router;
 use crate::state::{ClusterState, Reviews, node_identity, use_view};
 
 pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> AnyView {
@@ -32,11 +31,11 @@ pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> 
 }
 
 pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
-    let (router, reviews) = (expect_context::<Router>(), expect_context::<Reviews>());
+    let reviews = expect_context::<Reviews>();
     let cluster = expect_context::<ClusterState>();
     let Ok(znode) = ZnodePath::parse(&path) else { return ().into_any() };
-    let view = use_view(move || Some((router.cluster(), View::Node { path: znode.clone() })));
-    let node = Memo::new(move |_| view.read(|node: &Option<Box<Node>>| node.as_deref().cloned()).flatten());
+    let view = use_view(move || View::Node { path: znode.clone() });
+    let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
     let title = view! { <h2 class="mono">{path_text(&path)}</h2> };
     let path = StoredValue::new(path);
     let close = move || dialogs.set(None);

@@ -53,20 +53,15 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         let query = router.query("q").trim().to_owned();
         let first = ChildRange::first(parent.clone(), limit.get());
         let range = ChildRange { query, sort: sort.get(), values: true, ..first };
-        Some((router.cluster(), View::Children(range)))
+        View::Children(range)
     });
-    let names = Memo::new(move |_| {
-        let names = |list: &ChildList| list.rows.iter().map(|child| child.name.clone()).collect::<Vec<_>>();
-        view.read(names).unwrap_or_default()
-    });
-    let total = Memo::new(move |_| view.read(|list: &ChildList| list.total).unwrap_or(0));
-    let has_children = Memo::new(move |_| {
-        let has_children = |list: &ChildList| list.stat.is_some_and(|stat| stat.num_children > 0);
-        view.read(has_children).unwrap_or(false)
-    });
+    let names = view
+        .select(move |list: &ChildList| list.rows.iter().map(|child| child.name.clone()).collect::<Vec<_>>());
+    let total = view.select(|list: &ChildList| list.total);
+    let has_children =
+        view.select(move |list: &ChildList| list.stat.is_some_and(|stat| stat.num_children > 0));
     let handle = ListHandle::new();
-    let source = move || view.source().map(|(cluster, view)| (cluster, view.with_limit(0)));
-    let ordered = handle.stable_order(names, source);
+    let ordered = handle.stable_order(names, move || view.source());
     let count = Memo::new(move |_| ordered.read().keys.len());
     load_more_rows(limit, move || handle.range.get().end, move || (names.with(Vec::len), total.get()));
 
