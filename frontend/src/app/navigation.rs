@@ -64,7 +64,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
         view! {
             <a
                 class="rail-item"
-                href=move || router.href(page.clone())
+                href=router.live_href(page)
                 aria-current=move || (current.get().as_ref() == Some(&own_page)).then_some("page")
                 title=name
             >
@@ -86,7 +86,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
     };
     view! {
         <aside class="rail" aria-label="Zooscope">
-            <a class="brand" href=move || router.href(Page::Overview)>
+            <a class="brand" href=router.live_href(Page::Overview)>
                 {sized(Icon::LOGO, "20")} <span>"Zooscope"</span>
             </a>
             <nav aria-label="Main navigation">

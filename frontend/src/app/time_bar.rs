@@ -160,7 +160,7 @@ fn moment_note(history: History, at: Timestamp) -> Option<AnyView> {
     })?;
     let subject = incident.about.path().map(ToString::to_string);
     let note = view! {
-        <a class="link" href=move || router.href(Page::Incidents)>
+        <a class="link" href=router.live_href(Page::Incidents)>
             {level_mark(level_of(incident.severity))} " " {text::short_finding(&incident.code)} " " <span class="mono">{subject}</span>
         </a>
     };

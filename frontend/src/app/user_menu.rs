@@ -109,7 +109,7 @@ fn menu_panel(
     let link = move |page: Page, symbol: Icon| {
         let name = page.name();
         view! {
-            <a class="user-menu-item" href=move || router.href(page.clone()) on:click=move |_| open.set(false)>
+            <a class="user-menu-item" href=router.live_href(page) on:click=move |_| open.set(false)>
                 {icon(symbol)} {name}
             </a>
         }

@@ -33,7 +33,7 @@ pub(crate) fn evidence_links(members: &[ZnodePath]) -> impl IntoView + use<> {
     let link = |path: &ZnodePath| {
         let tree_path = path.to_string();
         let title = format!("{tree_path} in the tree");
-        let href = move || router.href(Page::Tree(Some(tree_path.clone())));
+        let href = router.live_href(Page::Tree(Some(tree_path)));
         view! { <a class="link mono" href=href title=title>{path_suffix(path.as_str())}</a> }
     };
     let links: Vec<_> = members.iter().map(link).collect();

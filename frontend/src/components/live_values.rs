@@ -16,6 +16,10 @@ pub(crate) fn elapsed(moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'st
     elapsed_with_level(moment, || Level::Ok)
 }
 
+pub(crate) fn age(moment: Timestamp) -> impl IntoView {
+    elapsed(move || Some(moment))
+}
+
 /// The server decides which durations are too long.
 pub(crate) fn elapsed_with_level(
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
@@ -68,8 +72,18 @@ pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
     live_time(move || format_countdown(left()), level, move || Some(moment))
 }
 
+/// `2026-01-31 03:12:40.089`
+pub(crate) fn local_time(moment: Timestamp) -> String {
+    format_timestamp(moment.0, utc_offset_minutes(moment))
+}
+
+/// `2026-01-31 03:12:40`
+pub(crate) fn local_seconds(moment: Timestamp) -> String {
+    local_time(moment).chars().take(19).collect()
+}
+
 pub(crate) fn local_and_utc(moment: Timestamp) -> String {
-    let local = format_timestamp(moment.0, utc_offset_minutes(moment));
+    let local = local_time(moment);
     format!("{local} here\n{} UTC", format_timestamp(moment.0, 0))
 }
 
@@ -101,21 +115,20 @@ pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
 fn moment(timestamp: Timestamp) -> AnyView {
     // Don't redraw the sentence every second.
     let now = untrack(|| expect_context::<Stream>().clock.now());
-    let elapsed_text = (now > timestamp.0).then(|| view! { " (" {elapsed(move || Some(timestamp))} " ago)" });
-    let mut time = format_timestamp(timestamp.0, utc_offset_minutes(timestamp));
-    // Messages contain whole seconds.
-    time.truncate("2026-01-31 12:00:00".len());
+    let elapsed_text = (now > timestamp.0).then(|| view! { " (" {age(timestamp)} " ago)" });
+    let mut time = local_seconds(timestamp);
     let day = "2026-01-31 ".len();
-    if time.get(..day) == format_timestamp(now, utc_offset_minutes(Timestamp(now))).get(..day) {
+    if time.get(..day) == local_time(Timestamp(now)).get(..day) {
         time.drain(..day);
     }
     view! { <time class="num" title=local_and_utc(timestamp)>{time}</time> {elapsed_text} }.into_any()
 }
 
-pub(crate) fn highlighted(text: Signal<String>) -> impl IntoView {
-    let value = Memo::new(move |_| text.get());
+/// Like `text_of`, but highlighted when it changes.
+pub(crate) fn highlighted<T: Send + Sync + 'static>(row: Memo<Option<T>>, text: fn(&T) -> String) -> AnyView {
+    let value = Memo::new(move |_| row.read().as_ref().map(text).unwrap_or_default());
     let class = highlight_class(move || value.with(|_| ()));
-    view! { <span class=class>{value}</span> }
+    view! { <span class=class>{value}</span> }.into_any()
 }
 
 /// The class of an element that is highlighted when `track` changes.

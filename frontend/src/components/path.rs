@@ -47,8 +47,7 @@ pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let parents = ancestors(path);
     let link = move |ancestor: String, name: String| {
-        let target = ancestor.clone();
-        let href = move || router.href(Page::Tree(Some(target.clone())));
+        let href = router.live_href(Page::Tree(Some(ancestor.clone())));
         view! { <a class="crumb" href=href title=format!("{ancestor} in the tree")>{name}</a> }
     };
     let mut parts = Vec::new();

@@ -39,7 +39,7 @@ pub(crate) fn no_matches(key: &'static str) -> AnyView {
 /// For an empty list of locks or queues.
 pub(crate) fn nothing_detected(icon: Icon, title: &'static str, body: &'static str) -> AnyView {
     let router = expect_context::<Router>();
-    let href = move || router.href(Page::Recipes);
+    let href = router.live_href(Page::Recipes);
     let link = view! { <a class="link" href=href>"Supported layouts and declarations"</a> };
     empty_state_with(icon, title, body, link)
 }

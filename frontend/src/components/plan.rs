@@ -7,7 +7,7 @@ use zooscope_protocol::action::{ExcludedZnode, ExecutionResult, ExpectedZnode, S
 use zooscope_protocol::{Outcome, Plan, PlanMessage};
 
 use crate::components::{
-    CopyButton, Icon, dynamic, elapsed, icon, level_class, level_mark, local_and_utc, prose, sheet_part,
+    CopyButton, Icon, age, dynamic, icon, level_class, level_mark, local_and_utc, prose, sheet_part,
 };
 use crate::format::{Level, json_name, or_unknown};
 use crate::router::{Page, Router};
@@ -55,8 +55,8 @@ pub(crate) fn identity_table(
                 {rows}
                 <tr>
                     <th scope="row">"age"</th>
-                    <td title=local_and_utc(created)>{elapsed(move || Some(created))}</td>
-                    <td>{now.map(|now| { let at = now.created; elapsed(move || Some(at)) })}</td>
+                    <td title=local_and_utc(created)>{age(created)}</td>
+                    <td>{now.map(|now| age(now.created))}</td>
                 </tr>
             </tbody>
         </table>
@@ -183,7 +183,7 @@ pub(crate) fn znode_table(old: &[ExpectedZnode], now: Option<&[ExpectedZnode]>) 
                 </td>
                 <td>{identity.czxid.to_string()}</td>
                 <td>{identity.version}</td>
-                <td title=local_and_utc(created)>{elapsed(move || Some(created))}</td>
+                <td title=local_and_utc(created)>{age(created)}</td>
             </tr>
         }
         .into_any()

@@ -8,7 +8,7 @@ use zooscope_protocol::{Action, Node, View};
 
 use crate::browser::throttled;
 use crate::components::{
-    Dynamic, Icon, Submission, change_count, countdown, dynamic, elapsed, empty_state, error_state,
+    Dynamic, Icon, Submission, age, change_count, countdown, dynamic, empty_state, error_state,
     identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc, path_text,
     plan_details, prose, skeleton,
 };
@@ -133,7 +133,7 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
                 <dt>"Requested by"</dt>
                 <dd>
                     <span class="strong">{original.requested_by.clone()}</span> " "
-                    <span class="soft" title=local_and_utc(requested_at)>{elapsed(move || Some(requested_at))} " ago"</span>
+                    <span class="soft" title=local_and_utc(requested_at)>{age(requested_at)} " ago"</span>
                     <span class="soft request-end">"expires in " {countdown(expires)}</span>
                 </dd>
                 <dt>"Reason"</dt>

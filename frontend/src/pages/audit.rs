@@ -11,13 +11,13 @@ use crate::api::ApiError;
 use crate::browser::scoped_interval;
 use crate::components::{
     FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, error_state, icon, local_and_utc,
-    path_text, segmented_control, skeleton, slice_rows, virtual_rows,
+    local_seconds, path_text, segmented_control, skeleton, slice_rows, virtual_rows,
 };
-use crate::format::{escape_invisible, format_timestamp};
+use crate::format::escape_invisible;
 use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
 use crate::pages::list::{Column, cells, column_titles, row_attributes, split_page};
 use crate::router::{Page, Router, encode};
-use crate::state::{Stream, utc_offset_minutes};
+use crate::state::Stream;
 use crate::{api, text};
 
 const PAGE_SIZE: u32 = 200;
@@ -28,8 +28,7 @@ const FILTERS: [&str; 5] = ["q", "who", "kind", "outcome", "path"];
 const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     Column::new("c-when mono quiet", "Time", |entry| {
         // Without milliseconds; the tooltip has them.
-        let time = format_timestamp(entry.at.0, utc_offset_minutes(entry.at));
-        let time = time.split('.').next().unwrap_or_default().to_owned();
+        let time = local_seconds(entry.at);
         view! { <span title=local_and_utc(entry.at)>{time}</span> }.into_any()
     }),
     Column::new("c-who fill", "User", |entry| {

@@ -11,14 +11,14 @@ use zooscope_protocol::{Action, Plan, ZnodePath};
 use crate::api::ApiError;
 use crate::browser::scoped_interval;
 use crate::components::{
-    CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc, path_links,
-    plan_details, prose, section, skeleton,
+    CopyButton, dynamic, error_state, guarded_button, level_class, level_mark, local_and_utc, local_time,
+    path_links, plan_details, prose, section, skeleton,
 };
-use crate::format::{Level, ZnodeData, escape_invisible, format_size, format_timestamp};
+use crate::format::{Level, ZnodeData, escape_invisible, format_size};
 use crate::pages::list::detail_head;
 use crate::pages::node::{access_list, data_view};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, Reviews, utc_offset_minutes};
+use crate::state::{ClusterState, Reviews};
 use crate::{api, text};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -197,7 +197,7 @@ fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
     view! {
         <li>
             <span class="num quiet">{entry.seq.to_string()}</span>
-            <time class="mono" title=local_and_utc(entry.at)>{format_timestamp(entry.at.0, utc_offset_minutes(entry.at))}</time>
+            <time class="mono" title=local_and_utc(entry.at)>{local_time(entry.at)}</time>
             <span class="grow">{text::audit_phase(entry.phase)} " " {outcome}</span>
             <span class="hash mono quiet" title=hash.clone()>{hash.clone()}</span>
             <CopyButton value=hash what="hash"/>

@@ -108,7 +108,7 @@ pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
                 <span class="spacer"></span>
                 {option_control("Rows", "by", &CONTENTION_ROWS)}
                 {dynamic(spans)}
-                <a class="link" href=move || router.href(Page::Locks)>"All locks"</a>
+                <a class="link" href=router.live_href(Page::Locks)>"All locks"</a>
             </header>
             <table class=class aria-label="Contention">
                 <thead>{dynamic(move || table_head(history))}</thead>

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{Deadlock, DeadlockMember};
 
-use crate::components::{dynamic, elapsed, level_mark, name_text, path_suffix, release_at};
+use crate::components::{age, dynamic, level_mark, name_text, path_suffix, release_at};
 use crate::format::{Level, identity_name, short_session};
 use crate::router::{Page, Router};
 use crate::text;
@@ -20,7 +20,6 @@ pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, to_graph: bool) -> i
 
 fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
-    let since = deadlock.since;
     let seen_once = (!deadlock.confirmed)
         .then(|| view! { <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span> });
     let name = |member: &DeadlockMember| session_name(member.session, member.identity.as_deref());
@@ -34,14 +33,14 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
     let release =
         deadlock.victim.as_ref().map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
     let graph_link = to_graph.then(|| {
-        view! { <a class="button small" href=move || router.href(Page::Waits)>"Show in Waits"</a> }
+        view! { <a class="button small" href=router.live_href(Page::Waits)>"Show in Waits"</a> }
     });
     view! {
         <li class="deadlock" data-testid="deadlock" data-confirmed=deadlock.confirmed.to_string()>
             {level_mark(Level::Critical)}
             <div class="grow">
                 <p class="deadlock-head">
-                    <span class="strong">{text::deadlock_members(&names)} " " {elapsed(move || Some(since))}</span>
+                    <span class="strong">{text::deadlock_members(&names)} " " {age(deadlock.since)}</span>
                     {seen_once}
                 </p>
                 <p class="sentence">{members}</p>
@@ -56,9 +55,8 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
 fn member_clause(member: &DeadlockMember, last: bool) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let lock = |path: String| {
-        let target = path.clone();
         let name = path_suffix(&path);
-        view! { <a class="link mono" title=path href=move || router.href(Page::Lock(target.clone()))>{name}</a> }
+        view! { <a class="link mono" title=path.clone() href=router.live_href(Page::Lock(path.clone()))>{name}</a> }
     };
     view! {
         {session_link(member.session, member.identity.as_deref())}
@@ -86,7 +84,6 @@ fn session_name(session: SessionId, identity: Option<&str>) -> String {
 fn linked_session(session: SessionId, name: AnyView) -> AnyView {
     let router = expect_context::<Router>();
     let id = session.to_string();
-    let target = id.clone();
-    view! { <a class="link strong" href=move || router.href(Page::Session(target.clone())) title=id>{name}</a> }
-        .into_any()
+    let href = router.live_href(Page::Session(id.clone()));
+    view! { <a class="link strong" href=href title=id>{name}</a> }.into_any()
 }

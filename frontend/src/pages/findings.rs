@@ -133,7 +133,7 @@ pub(crate) fn subject_link(about: &FindingSubject) -> AnyView {
     let link = |page: Page, path: &str, kind: Option<&'static str>| {
         let path = path_text(path);
         view! {
-            <a class="link mono" href=move || router.href(page.clone())>{path}</a>
+            <a class="link mono" href=router.live_href(page)>{path}</a>
             {kind.map(|kind| view! { <span class="chip">{kind}</span> })}
         }
         .into_any()

@@ -9,15 +9,15 @@ use zooscope_protocol::{FindingSubject, Timestamp};
 
 use crate::browser::scoped_interval;
 use crate::components::{
-    Icon, dynamic, elapsed, empty_state, error_state, keyed_rows, latest, level_of, level_word,
-    local_and_utc, prose, skeleton, write_clipboard,
+    Icon, age, dynamic, empty_state, error_state, keyed_rows, latest, level_of, level_word, local_and_utc,
+    local_seconds, prose, skeleton, write_clipboard,
 };
-use crate::format::{Level, format_duration, format_timestamp};
+use crate::format::{Level, format_duration};
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
 use crate::pages::findings::subject_link;
 use crate::router::{MOMENT, Page, Route, Router};
-use crate::state::{Permissions, Toasts, utc_offset_minutes};
+use crate::state::{Permissions, Toasts};
 use crate::{api, text};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -162,11 +162,10 @@ pub(crate) fn Incidents() -> impl IntoView {
 
 fn incident_row(incident: &Incident, list: IncidentList) -> AnyView {
     let Incident { since, until, muted_until, .. } = *incident;
-    let time = format_timestamp(since.0, utc_offset_minutes(since));
-    let time = time.split('.').next().unwrap_or_default().to_owned();
+    let time = local_seconds(since);
     let length = match until {
         Some(until) => format_duration(since.millis_until(until)).into_any(),
-        None => view! { <span class="strong">"open for " {elapsed(move || Some(since))}</span> }.into_any(),
+        None => view! { <span class="strong">"open for " {age(since)}</span> }.into_any(),
     };
     let sessions = incident.sessions.iter().take(SHOWN_SESSIONS).map(|session| session_link(*session, None));
     let hidden_sessions = incident.sessions.len().saturating_sub(SHOWN_SESSIONS);

@@ -83,7 +83,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
             }))}
             {events::recent_events("Recent events", znode.clone(), 12)}
             {command_line_copies(&own_path)}
-            <p class="footnote"><a class="link" href=move || router.href(Page::Tree(Some(tree_path.clone())))>"Show in tree"</a></p>
+            <p class="footnote"><a class="link" href=router.live_href(Page::Tree(Some(tree_path)))>"Show in tree"</a></p>
         }
         .into_any()
     };
@@ -206,8 +206,7 @@ fn member_row(
     };
     let session = move || {
         let session = member.read().as_ref()?.session?.to_string();
-        let to = session.clone();
-        let href = move || router.href(Page::Session(to.clone()));
+        let href = router.live_href(Page::Session(session.clone()));
         Some(
             view! { <span class="mono session"><a href=href>{session.clone()}</a> <CopyButton value=session what="session ID"/></span> },
         )

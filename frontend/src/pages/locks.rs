@@ -50,18 +50,18 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
         let names = text_of(lock, |lock| lock.recipe.to_string());
         view! { <span title=names>{text_of(lock, |lock| recipe_summary(&lock.recipe))}</span> }.into_any()
     }),
-    Column::new("c-holder fill", "Holder", |lock| highlighted(text_of(lock, holder_names)).into_any()),
+    Column::new("c-holder fill", "Holder", |lock| highlighted(lock, holder_names)),
     Column::new("c-held right", "Held", |lock: Row<Lock>| {
         let since = move || lock.read().as_ref()?.held_since;
         elapsed_with_level(since, move || lock_duration_level(lock, HELD_LONG)).into_any()
     })
     .narrow("held for ", ""),
     Column::new("c-waiters right num", "Waiters", |lock: Row<Lock>| {
-        highlighted(text_of(lock, |lock| format_number(u64::from(lock.blocked)))).into_any()
+        highlighted(lock, |lock| format_number(u64::from(lock.blocked)))
     })
     .narrow("", " waiting"),
     Column::new("c-behind right num strong", "Blocked", |lock: Row<Lock>| {
-        highlighted(text_of(lock, |lock| format_number(u64::from(lock.behind)))).into_any()
+        highlighted(lock, |lock| format_number(u64::from(lock.behind)))
     })
     .hint(text::BEHIND_HINT),
     Column::new("c-wait right", "Longest wait", |lock: Row<Lock>| {
@@ -71,7 +71,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
     .narrow("longest ", ""),
     Column::new("c-next soft fill", "Next in line", |lock| {
         let next = |lock: &Lock| or_unknown(lock.waiters.first().map(member_name));
-        highlighted(text_of(lock, next)).into_any()
+        highlighted(lock, next)
     }),
     Column::untitled("c-action", "Action", |lock| {
         let holder = Memo::new(move |_| lock.read().as_ref()?.holders.first().cloned());

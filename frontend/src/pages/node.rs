@@ -16,14 +16,14 @@ pub(crate) use self::export::export_dialog;
 
 use crate::api::ApiError;
 use crate::components::{
-    CopyButton, Icon, command_line_copies, dynamic, elapsed, empty_state, error_state, icon, loading_state,
-    path_links, section,
+    CopyButton, Icon, age, command_line_copies, dynamic, empty_state, error_state, icon, loading_state,
+    local_time, path_links, section,
 };
-use crate::format::{format_number, format_size, format_timestamp};
+use crate::format::{format_number, format_size};
 use crate::pages::events;
 use crate::pages::node::editor::{Editor, edit_button, editor_section};
 use crate::router::{Page, Router};
-use crate::state::{use_view, utc_offset_minutes};
+use crate::state::use_view;
 use crate::{api, text};
 
 /// The stream reports changes. The full data and the ACL are then fetched.
@@ -128,8 +128,8 @@ fn recognised_links(node: Memo<Option<Node>>) -> impl IntoView {
 
 fn stat_table(stat: &Stat) -> impl IntoView + use<> {
     let time = |moment: Timestamp| {
-        let text = format_timestamp(moment.0, utc_offset_minutes(moment));
-        view! { {text} " · " {elapsed(move || Some(moment))} }.into_any()
+        let text = local_time(moment);
+        view! { {text} " · " {age(moment)} }.into_any()
     };
     let number = |value: i32| format_number(u64::try_from(value).unwrap_or(0)).into_any();
     let owner = match stat.owner() {

@@ -125,7 +125,7 @@ fn queue_section(summary: Memo<Option<Summary>>) -> AnyView {
         <section class="section">
             <header class="section-head bare">
                 <h2>"Queues"</h2>
-                <a class="more link" href=move || router.href(Page::Queues)>"All queues"</a>
+                <a class="more link" href=router.live_href(Page::Queues)>"All queues"</a>
             </header>
             <table class=class aria-label="Queues">
                 <thead><tr>{COLUMNS.map(title).into_iter().collect_view()}</tr></thead>
@@ -153,12 +153,11 @@ fn queue_row(summary: Memo<Option<Summary>>, path: String) -> AnyView {
         let idle = if level() == Level::Ok { " idle" } else { "" };
         format!("o-who cut {}{idle}", level_class(level()))
     };
-    let target = path.clone();
     view! {
         <tr data-testid="overview-queue" data-path=path.clone()>
             <td class="o-path mono">
                 <span class="o-mark">{dynamic(move || level_mark(level()))}</span>
-                <a class="row-link" href=move || router.href(Page::Queue(target.clone()))>{path_text(&path)}</a>
+                <a class="row-link" href=router.live_href(Page::Queue(path.clone()))>{path_text(&path)}</a>
             </td>
             <td class=problem>{text_of(queue, worst)}</td>
             <td class="o-trend">
@@ -182,7 +181,7 @@ fn findings_without_deadlocks(summary: &Summary) -> Vec<Finding> {
 fn finding_section(findings: &[Finding]) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     (!findings.is_empty()).then(|| {
-        let link = view! { <a class="more link" href=move || router.href(Page::Findings)>"All findings"</a> };
+        let link = view! { <a class="more link" href=router.live_href(Page::Findings)>"All findings"</a> };
         let rows = findings.iter().map(finding_row).collect_view();
         section("Findings", link, view! { <ul class="finding-list">{rows}</ul> })
     })

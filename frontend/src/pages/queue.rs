@@ -14,8 +14,8 @@ use zooscope_protocol::{
 
 use crate::browser::has_modifier;
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, REPLAY, REQUEUE, countdown, detection_note, dynamic, elapsed,
-    elapsed_with_level, empty_state, error_state, figure, finding_list, icon, item_button, latest,
+    FilterField, Icon, ListHandle, ListKind, REPLAY, REQUEUE, age, countdown, detection_note, dynamic,
+    elapsed, elapsed_with_level, empty_state, error_state, figure, finding_list, icon, item_button, latest,
     level_mark, level_of, loading_state, local_and_utc, name_text, no_matches, path_links, path_suffix,
     protection_note, recipe_disabled_reason, recipe_facts, slice_rows, sparkline, text_of, virtual_rows,
 };
@@ -243,7 +243,7 @@ fn row(
     let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
     let taken = move || match (taken_by.get(), set_aside.get()) {
         (Some((session, owner)), _) => session_link(session, owner.as_deref()).into_any(),
-        (None, Some(at)) => elapsed(move || Some(at)).into_any(),
+        (None, Some(at)) => age(at).into_any(),
         (None, None) => UNKNOWN.into_any(),
     };
     let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));

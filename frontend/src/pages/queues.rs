@@ -36,7 +36,7 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
         view! { <span title=names>{text_of(queue, |queue| recipe_summary(&queue.recipe))}</span> }.into_any()
     }),
     Column::new("c-depth right num strong", "Depth", |queue: Row<Queue>| {
-        highlighted(text_of(queue, |queue| format_number(u64::from(queue.depth)))).into_any()
+        highlighted(queue, |queue| format_number(u64::from(queue.depth)))
     })
     .narrow("", " items"),
     Column::new("c-trend", "Last 5 min", |queue| {
@@ -57,10 +57,10 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
     })
     .narrow("out/s ", ""),
     Column::new("c-flight right num", "In flight", |queue| {
-        highlighted(text_of(queue, |queue| format_optional_count(queue.in_flight))).into_any()
+        highlighted(queue, |queue| format_optional_count(queue.in_flight))
     }),
     Column::new("c-consumers right num", "Consumers", |queue| {
-        highlighted(text_of(queue, |queue| format_optional_count(queue.consumers))).into_any()
+        highlighted(queue, |queue| format_optional_count(queue.consumers))
     }),
 ];
 

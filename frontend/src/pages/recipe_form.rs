@@ -324,7 +324,7 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
     let today = matched.today.as_ref().map_or_else(|| "not detected".to_owned(), recipe_summary);
     view! {
         <li class="match">
-            <a class="link mono" href=move || router.href(Page::Tree(Some(target.clone())))>{path_text(matched.path.as_str())}</a>
+            <a class="link mono" href=router.live_href(Page::Tree(Some(target)))>{path_text(matched.path.as_str())}</a>
             <p class="dots soft">
                 <span>{text::trial_members(matched.members, matched.others)}</span>
                 <span><span class="quiet">"Holder "</span> {holders}</span>

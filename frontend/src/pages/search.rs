@@ -6,8 +6,8 @@ use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, dynamic, elapsed, empty_state, focus_next_row, path_text,
-    skeleton, slice_rows, virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, age, dynamic, empty_state, focus_next_row, path_text, skeleton,
+    slice_rows, virtual_rows,
 };
 use crate::format::format_size;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
@@ -41,10 +41,8 @@ const COLUMNS: &[Column<Arc<SearchMatch>>] = &[
         format_size(u64::try_from(found.size).unwrap_or(0)).into_any()
     }),
     Column::new("c-changed num right quiet", "Changed", |found| {
-        let changed = found.changed;
         // ZooKeeper's own znodes have no time.
-        let age = (changed.0 > 0).then(|| view! { {elapsed(move || Some(changed))} " ago" });
-        age.into_any()
+        (found.changed.0 > 0).then(|| view! { {age(found.changed)} " ago" }).into_any()
     }),
 ];
 

@@ -128,12 +128,11 @@ fn lock_positions(
             (holding && count > 0)
                 .then(|| view! { <span class="num tail">{text::clients_wait(count)}</span> })
         };
-        let target = lock.clone();
         let button = holding.then(|| release_position(membership));
         view! {
             <li class="line" data-row="" tabindex="0" data-testid=if holding { "session-holds" } else { "session-waits" } data-path=lock.clone()>
                 <span class=if holding { "marker holds" } else { "marker waits" } aria-hidden="true"></span>
-                <a class="link mono grow" href=move || router.href(Page::Lock(target.clone()))>{path_text(&lock)}</a>
+                <a class="link mono grow" href=router.live_href(Page::Lock(lock.clone()))>{path_text(&lock)}</a>
                 {dynamic(facts)}
                 {dynamic(blocked)}
                 <span class="queued soft">
@@ -164,9 +163,8 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
         own_znodes.read().iter().take(limit).map(ToString::to_string).collect::<Vec<_>>()
     };
     let row = move |path: String| {
-        let target = path.clone();
         view! {
-            <li class="line"><a class="link mono grow" href=move || router.href(Page::Tree(Some(target.clone())))>{path_text(&path)}</a></li>
+            <li class="line"><a class="link mono grow" href=router.live_href(Page::Tree(Some(path.clone())))>{path_text(&path)}</a></li>
         }
     };
     let rest = move || {

@@ -52,12 +52,12 @@ const COLUMNS: &[Column<Row<Session>>] = &[
     Column::new("c-holds mono fill", "Holds", |session| lock_paths(session, |session| &session.holds)),
     Column::new("c-waits mono fill", "Waits for", |session| lock_paths(session, |session| &session.waits)),
     Column::new("c-behind right num", "Blocked sessions", |session: Row<Session>| {
-        highlighted(text_of(session, |session| format_number(u64::from(session.behind)))).into_any()
+        highlighted(session, |session| format_number(u64::from(session.behind)))
     })
     .hint(text::BEHIND_HINT)
     .narrow("", " blocked"),
     Column::new("c-own right num", "Ephemerals", |session| {
-        highlighted(text_of(session, |session| format_number(u64::from(session.ephemerals)))).into_any()
+        highlighted(session, |session| format_number(u64::from(session.ephemerals)))
     }),
     Column::new("c-expires right", "Expires in", |session: Row<Session>| {
         session_expiry(move || session.read().as_ref().map(|session| session.client_info.clone())).into_any()

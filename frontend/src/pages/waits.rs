@@ -112,7 +112,6 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
         move || session_cell(session, identity.get().as_deref())
     };
     let select = move || router.set_query("session", &waiter.to_string());
-    let lock_path = lock.clone();
     view! {
         <div
             {..row_attributes("wait-row", index, select)}
@@ -130,7 +129,7 @@ fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
                 " " {dynamic(name(blocker))}
             </span>
             <span class="c-path mono" role="gridcell">
-                <a class="link" href=move || router.href(Page::Lock(lock_path.clone()))>{path_text(&lock)}</a>
+                <a class="link" href=router.live_href(Page::Lock(lock.clone()))>{path_text(&lock)}</a>
             </span>
             <span class="c-since right" role="gridcell">
                 {elapsed(move || edge.read().as_ref().map(|edge| edge.since))}

@@ -65,6 +65,11 @@ impl Router {
         self.link(page).href()
     }
 
+    /// For the `href` attribute: it follows the moment that the page shows.
+    pub(crate) fn live_href(self, page: Page) -> impl Fn() -> String + Clone {
+        move || self.href(page.clone())
+    }
+
     /// The option whose URL name is the value of a query parameter. Reactive.
     pub(crate) fn option<T: Copy>(self, key: &str, options: &[UrlOption<T>]) -> T {
         let name = self.query(key);

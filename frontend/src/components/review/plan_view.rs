@@ -7,8 +7,8 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Lock, Member, Plan, PlanMessage};
 
 use crate::components::{
-    CopyButton, Icon, dynamic, elapsed, excluded_znodes, icon, identity_table, latest, level_mark, prose,
-    sentences, sheet_part, steps_and_checks, warning_list, znode_table,
+    CopyButton, Icon, age, dynamic, elapsed, excluded_znodes, icon, identity_table, latest, level_mark,
+    prose, sentences, sheet_part, steps_and_checks, warning_list, znode_table,
 };
 use crate::format::{Level, escape_invisible, member_name};
 use crate::state::{Review, Stage, ViewHandle};
@@ -109,15 +109,12 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
 fn next_holder(index: usize, effect: PlanMessage, members: Memo<Members>) -> AnyView {
     let member = Memo::new(move |_| members.read().waiters.get(index).cloned());
     let row = move || match member.get() {
-        Some(member) => {
-            let created = member.created;
-            view! {
-                <span class="plan-label soft">"Gets it next"</span>
-                <span class="plan-who"><span class="strong">{member_name(&member)}</span></span>
-                <span class="plan-time soft">"waiting for " {elapsed(move || Some(created))}</span>
-            }
-            .into_any()
+        Some(member) => view! {
+            <span class="plan-label soft">"Gets it next"</span>
+            <span class="plan-who"><span class="strong">{member_name(&member)}</span></span>
+            <span class="plan-time soft">"waiting for " {age(member.created)}</span>
         }
+        .into_any(),
         None => view! { <span class="plan-sentence">{prose(&effect.sentence)}</span> }.into_any(),
     };
     view! {
@@ -130,13 +127,12 @@ fn next_holder(index: usize, effect: PlanMessage, members: Memo<Members>) -> Any
 }
 
 fn subject(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
-    let created = seen.created;
     view! {
         <li>
             <span class="marker holds" aria-hidden="true"></span>
             <span class="plan-label soft">{kind}</span>
             <span class="plan-who mono">{escape_invisible(seen.path.name())}</span>
-            <span class="plan-time soft">"created " {elapsed(move || Some(created))} " ago"</span>
+            <span class="plan-time soft">"created " {age(seen.created)} " ago"</span>
         </li>
     }
     .into_any()

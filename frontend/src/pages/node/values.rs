@@ -7,7 +7,7 @@ use zooscope_protocol::api::ZnodeValue;
 use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 
 use crate::api::{self, ApiError};
-use crate::components::{RESTORE_VALUE, action_button, data_diff, dynamic, elapsed, footnote, section};
+use crate::components::{RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, section};
 use crate::format::truncated_text;
 use crate::router::Router;
 use crate::state::node_identity;
@@ -118,7 +118,7 @@ fn change(node: Option<&Node>, before: &ZnodeValue, after: &ZnodeValue, is_selec
     let difference = move || opened.get().then(|| data_diff(&before, &after));
     view! {
         <details class="fold" id=is_selected.then_some(SELECTED_ID) open=is_selected on:toggle=move |_| opened.set(true)>
-            <summary>{format!("Version {version}")} " " <span class="quiet">{elapsed(move || Some(modified))}</span></summary>
+            <summary>{format!("Version {version}")} " " <span class="quiet">{age(modified)}</span></summary>
             {dynamic(difference)}
             {incomplete.map(footnote)}
             {missed.map(footnote)}

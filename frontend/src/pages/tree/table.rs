@@ -28,7 +28,7 @@ const COLUMNS: &[Column<Row<Child>>] = &[
     })
     .hint("With everything below it"),
     Column::new("c-version right num", "Version", |child: Row<Child>| {
-        highlighted(text_of(child, |child| child.version.to_string())).into_any()
+        highlighted(child, |child| child.version.to_string())
     })
     .narrow("version ", ""),
     Column::new("c-changed right", "Changed", |child: Row<Child>| {

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::Node;
 
-use crate::components::{diff_line, dynamic, elapsed, folded_range, footnote, problem_banner};
+use crate::components::{age, diff_line, dynamic, folded_range, footnote, problem_banner};
 use crate::format::{DiffKind, Level, MergeRegion, RegionText};
 use crate::pages::node::editor::Editor;
 use crate::text;
@@ -70,7 +70,7 @@ fn merge_head(editor: Editor) -> impl IntoView {
     view! {
         <div class="merge-row merge-head soft">
             <div>{title(0)} " version " {original.version}</div>
-            <div>{title(1)} " version " {current.version} ", " {elapsed(move || Some(current.mtime))} " ago"</div>
+            <div>{title(1)} " version " {current.version} ", " {age(current.mtime)} " ago"</div>
             <div>{title(2)} " not saved"</div>
         </div>
     }
