@@ -19,7 +19,7 @@ use crate::app::top_bar::TopBar;
 use crate::browser::find_element;
 use crate::components::{
     Icon, ToastList, bulk_dialog, dynamic, empty_state, error_state, frame_class, hatch_pattern,
-    review_dialog, skeleton,
+    review_dialog, skeleton, when,
 };
 use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
@@ -141,7 +141,7 @@ fn App() -> impl IntoView {
         {dynamic(freeze_view)}
         {dynamic(review_view)}
         {dynamic(bulk_view)}
-        {dynamic(move || shortcuts_open.get().then(|| untrack(|| shortcuts::shortcuts_dialog(shortcuts_open))))}
+        {when(move || shortcuts_open.get(), move || shortcuts::shortcuts_dialog(shortcuts_open))}
         <ToastList/>
         {hatch_pattern()}
     }

@@ -3,13 +3,12 @@
 use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
 
-use crate::components::{CopyButton, card_dialog, dynamic};
+use crate::components::{CopyButton, card_dialog, when};
 use crate::state::CurrentUser;
 
 #[component]
 pub(crate) fn FirstLookBanner() -> impl IntoView {
     let user = expect_context::<CurrentUser>();
-    let has_key = Memo::new(move |_| user.with(|user| user.mode) == Some(AuthMode::Key));
     let is_open = RwSignal::new(false);
     let is_plain = window().location().protocol().is_ok_and(|protocol| protocol == "http:");
     let banner = move || {
@@ -23,10 +22,10 @@ pub(crate) fn FirstLookBanner() -> impl IntoView {
                     "Enable actions…"
                 </button>
             </section>
-            {dynamic(move || is_open.get().then(|| untrack(|| steps_dialog(is_open))))}
+            {when(move || is_open.get(), move || steps_dialog(is_open))}
         }
     };
-    dynamic(move || has_key.get().then(banner))
+    when(move || user.with(|user| user.mode) == Some(AuthMode::Key), banner)
 }
 
 fn steps_dialog(is_open: RwSignal<bool>) -> AnyView {

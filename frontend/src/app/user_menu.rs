@@ -8,7 +8,7 @@ use zooscope_protocol::api::{SignInSession, UserBody};
 use crate::api::ApiError;
 use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
 use crate::browser::{is_inside, set_focus};
-use crate::components::{Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form};
+use crate::components::{Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form, when};
 use crate::format::{browser_name, format_duration};
 use crate::router::{Page, Router, sign_in_url};
 use crate::state::{CurrentUser, Toasts};
@@ -76,8 +76,8 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
             </button>
             {dynamic(menu)}
         </div>
-        {dynamic(move || step_up_open.get().then(|| untrack(|| step_up_dialog(step_up_open))))}
-        {dynamic(move || sessions_open.get().then(|| untrack(|| sessions_dialog(sessions_open))))}
+        {when(move || step_up_open.get(), move || step_up_dialog(step_up_open))}
+        {when(move || sessions_open.get(), move || sessions_dialog(sessions_open))}
     }
 }
 

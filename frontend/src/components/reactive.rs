@@ -12,6 +12,15 @@ pub(crate) fn dynamic<V: IntoView + 'static>(render: impl Fn() -> V + Send + 'st
     Arc::new(Mutex::new(move || render().into_any()))
 }
 
+/// Renders the content each time the condition becomes true. Other changes keep it, with its focus and its input.
+pub(crate) fn when<V: IntoView + 'static>(
+    condition: impl Fn() -> bool + Send + Sync + 'static,
+    content: impl Fn() -> V + Send + 'static,
+) -> Dynamic {
+    let is_shown = Memo::new(move |_| condition());
+    dynamic(move || is_shown.get().then(|| untrack(&content)))
+}
+
 /// Not generic over the row type, to keep the program small.
 pub(crate) fn keyed_rows<K, V>(
     keys: impl Fn() -> Vec<K> + Send + Sync + 'static,

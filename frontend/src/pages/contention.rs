@@ -10,7 +10,7 @@ use zooscope_protocol::{Lock, Timestamp};
 use crate::browser::{set_focus, sibling};
 use crate::components::{
     dynamic, elapsed_with_level, footnote, keyed_rows, latest, legend_entry, level_mark, option_control,
-    path_text, pointer_position, selection_note, time_axis, time_chart, worst_level,
+    path_text, pointer_position, selection_note, time_axis, time_chart, when, worst_level,
 };
 use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
 use crate::pages::locks::holder_names;
@@ -88,8 +88,7 @@ pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
     let class = move || if is_empty.get() { "summary o-locks none" } else { "summary o-locks" };
     // While the page shows the past, the time bar has this control.
-    let is_live = Memo::new(move |_| !router.is_rewound());
-    let spans = move || is_live.get().then(|| untrack(|| option_control("Time axis", SPAN, &CHART_SPANS)));
+    let spans = when(move || !router.is_rewound(), || option_control("Time axis", SPAN, &CHART_SPANS));
     let empty_text = move || {
         let is_lock = history.by.get() == ContentionBy::Lock;
         let text = if is_lock { "No lock is held." } else { "No client was blocked." };
@@ -107,7 +106,7 @@ pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
                 {dynamic(move || legend(history))}
                 <span class="spacer"></span>
                 {option_control("Rows", "by", &CONTENTION_ROWS)}
-                {dynamic(spans)}
+                {spans}
                 <a class="link" href=router.live_href(Page::Locks)>"All locks"</a>
             </header>
             <table class=class aria-label="Contention">

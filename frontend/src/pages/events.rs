@@ -8,7 +8,7 @@ use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
 use crate::components::{
     FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, footnote, icon, keyed_rows, loading_state,
-    path_text, section, segmented_control, slice_rows, time_of_day, virtual_rows,
+    path_text, section, segmented_control, slice_rows, time_of_day, virtual_rows, when,
 };
 use crate::format::{escape_invisible, format_number};
 use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
@@ -193,8 +193,7 @@ fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
 /// Empty while the page shows the past, because events are not recorded.
 pub(crate) fn recent_events(title: &'static str, path: ZnodePath, limit: u32) -> impl IntoView {
     let clock = expect_context::<Stream>().clock;
-    let is_live = Memo::new(move |_| clock.moment.with(Option::is_none));
-    dynamic(move || is_live.get().then(|| untrack(|| event_section(title, path.clone(), limit))))
+    when(move || clock.moment.with(Option::is_none), move || event_section(title, path.clone(), limit))
 }
 
 fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {

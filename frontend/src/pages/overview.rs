@@ -1,12 +1,12 @@
 //! The overview: problems first, then the most important locks and queues.
 
 use leptos::prelude::*;
-use zooscope_protocol::view::{Deadlock, Overview as Summary};
+use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{Finding, Queue, Severity, View, ZnodePath};
 
 use crate::components::{
     Icon, dynamic, elapsed_with_level, footnote, icon, keyed_rows, latest, level_class, level_mark, level_of,
-    loading_state, path_text, section, sparkline, text_of, worst_level,
+    loading_state, path_text, section, sparkline, text_of, when, worst_level,
 };
 use crate::format::{Level, format_number, format_rate};
 use crate::pages::contention::contention_section;
@@ -32,7 +32,9 @@ pub(crate) fn Overview() -> impl IntoView {
             return loading_state(view, 10);
         }
         view! {
-            {deadlock_section(deadlocks)}
+            {when(move || !deadlocks.read().is_empty(), move || view! {
+                <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, true)}</section>
+            })}
             {contention_section(summary)}
             {queue_section(summary)}
             {dynamic(move || findings.with(|findings| finding_section(findings)))}
@@ -89,17 +91,6 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
         <span class="spacer"></span>
         <span class="dots quiet num">{counts.map(|label| view! { <span>{label}</span> })}</span>
     }
-}
-
-fn deadlock_section(deadlocks: Memo<Vec<Deadlock>>) -> impl IntoView {
-    let any = Memo::new(move |_| !deadlocks.read().is_empty());
-    dynamic(move || {
-        any.get().then(|| {
-            view! {
-                <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, true)}</section>
-            }
-        })
-    })
 }
 
 fn queue_section(summary: Memo<Option<Summary>>) -> AnyView {

@@ -7,7 +7,7 @@ use zooscope_protocol::{Finding, Member, ZnodePath};
 
 use crate::components::{
     CopyButton, countdown, dynamic, finding_item, footnote, keyed_rows, latest, path_suffix, prose,
-    remedy_button,
+    remedy_button, when,
 };
 use crate::format::{UNKNOWN, json_name, member_name, or_unknown};
 use crate::state::ViewHandle;
@@ -25,19 +25,17 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
     });
     let without_remedies =
         view.select(move |detail: &LockDetail| detail.holders.len().saturating_sub(detail.remedies.len()));
-    let has_any = Memo::new(move |_| !paths.read().is_empty());
-    dynamic(move || {
+    let content = move || {
         let lock = lock.clone();
-        has_any.get().then(|| {
-            view! {
-                <section class="section" data-testid="ladders">
-                    <header class="section-head"><h2>"Options, safest first"</h2></header>
-                    {keyed_rows(move || paths.get(), move |path, index| holder_remedies(view, &lock, path, index.get_untracked() == 0))}
-                    {dynamic(move || (without_remedies.get() > 0).then(|| footnote(text::holders_without_remedies(without_remedies.get()))))}
-                </section>
-            }
-        })
-    })
+        view! {
+            <section class="section" data-testid="ladders">
+                <header class="section-head"><h2>"Options, safest first"</h2></header>
+                {keyed_rows(move || paths.get(), move |path, index| holder_remedies(view, &lock, path, index.get_untracked() == 0))}
+                {dynamic(move || (without_remedies.get() > 0).then(|| footnote(text::holders_without_remedies(without_remedies.get()))))}
+            </section>
+        }
+    };
+    when(move || !paths.read().is_empty(), content)
 }
 
 fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bool) -> AnyView {

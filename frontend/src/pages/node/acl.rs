@@ -8,7 +8,9 @@ use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
 use crate::api::ApiError;
 use crate::browser::{after_dialog_closes, find_element, set_focus};
-use crate::components::{EDIT_ACL, action_button, dynamic, footnote, input_dialog, keyed_rows, section};
+use crate::components::{
+    EDIT_ACL, action_button, dynamic, footnote, input_dialog, keyed_rows, section, when,
+};
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
 use crate::state::{BulkJobs, BulkReview, Reviews, node_identity, use_view};
@@ -184,7 +186,6 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
 fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
     let view = use_view(move || View::Children(ChildRange::first(path.clone(), 1)));
     let below = view.select(|list: &ChildList| list.descendants);
-    let has_children = Memo::new(move |_| below.get() > 0);
     let option = move |value: bool, testid: &'static str, label: AnyView| {
         view! {
             <label class="acl-choice">
@@ -199,16 +200,15 @@ fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView
             </label>
         }
     };
-    dynamic(move || {
-        has_children.get().then(|| {
-            view! {
-                <div class="acl-choices" role="radiogroup" aria-label="Replace the ACL of">
-                    {option(false, "acl-znode", "This znode".into_any())}
-                    {option(true, "acl-tree", dynamic(move || text::znode_and_below(below.get())).into_any())}
-                </div>
-            }
-        })
-    })
+    let choices = move || {
+        view! {
+            <div class="acl-choices" role="radiogroup" aria-label="Replace the ACL of">
+                {option(false, "acl-znode", "This znode".into_any())}
+                {option(true, "acl-tree", dynamic(move || text::znode_and_below(below.get())).into_any())}
+            </div>
+        }
+    };
+    when(move || below.get() > 0, choices)
 }
 
 fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView {

@@ -11,7 +11,9 @@ use zooscope_protocol::{Action, Bytes, Node};
 use self::conflict::{Choice, conflict_banner, merge_view};
 use crate::api::{self, ApiError};
 use crate::browser::{find_element, set_focus};
-use crate::components::{EDIT, action_button, button, data_diff, dynamic, footnote, latest, level_mark};
+use crate::components::{
+    EDIT, action_button, button, data_diff, dynamic, footnote, latest, level_mark, when,
+};
 use crate::format::{Draft, Level, Merge, MergeRegion};
 use crate::router::{Router, encode};
 use crate::state::{ClusterState, Permissions, Reviews, node_identity};
@@ -184,8 +186,7 @@ pub(super) fn editor_section(editor: Editor, is_deleted: Signal<bool>) -> impl I
     let unsaved = editor.router.unsaved;
     Effect::new(move || unsaved.set(editor.is_edited.get()));
     on_cleanup(move || unsaved.set(false));
-    let has_data = Memo::new(move |_| editor.original.read().is_some());
-    dynamic(move || has_data.get().then(|| untrack(|| editor_form(editor, is_deleted))))
+    when(move || editor.original.read().is_some(), move || editor_form(editor, is_deleted))
 }
 
 fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {

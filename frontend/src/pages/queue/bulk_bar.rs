@@ -5,7 +5,7 @@ use zooscope_protocol::Item;
 use zooscope_protocol::action::{Due, ReturnPosition};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, QueueFilter, SelectedItems, Selection};
 
-use crate::components::{dynamic, guarded_button};
+use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
 use crate::pages::queue::context::QueueContext;
 use crate::router::Router;
@@ -33,7 +33,6 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     let router = expect_context::<Router>();
     let selection = context.selection;
     let filtered = Memo::new(move |_| !filter_text(router).is_empty());
-    let shown = Memo::new(move |_| selection.count() > 0 || selection.is_all_selected() || filtered.get());
     let label = move || match (selection.is_all_selected(), filtered.get()) {
         (true, true) => "All matching items selected".to_owned(),
         (true, false) => "All items selected".to_owned(),
@@ -84,23 +83,21 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         .into_any()
     };
     let bar = move || {
-        shown.get().then(|| {
-            view! {
-                <div class="bulk-bar" role="toolbar" aria-label="Actions on the selected items" data-testid="bulk-bar">
-                    <span class="strong num" aria-live="polite" data-testid="bulk-count">{dynamic(label)}</span>
-                    {dynamic(select_all_button)}
-                    {dynamic(move || has_selection.get().then(|| view! {
-                        <button type="button" class="link" data-testid="bulk-clear" on:click=move |_| selection.clear()>
-                            "Clear selection"
-                        </button>
-                    }))}
-                    <span class="spacer"></span>
-                    {dynamic(move || has_selection.get().then(buttons))}
-                </div>
-            }
-        })
+        view! {
+            <div class="bulk-bar" role="toolbar" aria-label="Actions on the selected items" data-testid="bulk-bar">
+                <span class="strong num" aria-live="polite" data-testid="bulk-count">{dynamic(label)}</span>
+                {dynamic(select_all_button)}
+                {dynamic(move || has_selection.get().then(|| view! {
+                    <button type="button" class="link" data-testid="bulk-clear" on:click=move |_| selection.clear()>
+                        "Clear selection"
+                    </button>
+                }))}
+                <span class="spacer"></span>
+                {dynamic(move || has_selection.get().then(buttons))}
+            </div>
+        }
     };
-    dynamic(bar)
+    when(move || has_selection.get() || filtered.get(), bar)
 }
 
 fn bulk_button(

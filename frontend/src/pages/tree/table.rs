@@ -7,7 +7,7 @@ use zooscope_protocol::{Child, ChildRange, View, ZnodePath};
 use super::sort_order;
 use crate::components::{
     ListHandle, ListKind, dynamic, elapsed, highlighted, latest, rows_box, section, slice_rows, text_of,
-    virtual_rows,
+    virtual_rows, when,
 };
 use crate::format::{UNKNOWN, escape_invisible, format_preview, format_size};
 use crate::lists::join_path;
@@ -94,12 +94,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
             {dynamic(truncated)}
         }
     };
-    let content = move || {
-        has_children.get().then(|| {
-            untrack(|| {
-                section("Children", view! { <span class="quiet num">{dynamic(sizes)}</span> }, table())
-            })
-        })
-    };
-    dynamic(content).into_any()
+    let content =
+        move || section("Children", view! { <span class="quiet num">{dynamic(sizes)}</span> }, table());
+    when(move || has_children.get(), content).into_any()
 }
