@@ -43,8 +43,8 @@ impl ApiError {
         match self {
             Self::Problem(problem) => problem.detail.clone(),
             Self::UnknownProblem(detail) => detail.clone(),
-            Self::Unreachable(what) => {
-                format!("The console did not answer ({what}). Check that it runs and try again.")
+            Self::Unreachable(cause) => {
+                format!("The console did not answer ({cause}). Check that it runs and try again.")
             }
         }
     }
@@ -146,7 +146,7 @@ pub(crate) async fn contention(
     get(&format!("{cluster}/history/contention?from={from}&to={to}&by={by}&limit={limit}")).await
 }
 
-/// The newest first. `open` selects those that continue, or those that are over.
+/// The newest first. `open` selects open or closed incidents.
 pub(crate) async fn incidents(cluster: &str, open: Option<bool>, limit: usize) -> Result<IncidentPage> {
     let open = open.map(|open| format!("&open={open}")).unwrap_or_default();
     get(&format!("{}/incidents?limit={limit}{open}", cluster_url(cluster))).await
@@ -199,7 +199,7 @@ pub(crate) async fn bulk_progress(cluster: &str, digest: &str, after: u32) -> Re
 }
 
 /// Jobs since the console started, without their results.
-pub(crate) async fn list_bulks(cluster: &str) -> Result<Vec<BulkProgress>> {
+pub(crate) async fn bulk_jobs(cluster: &str) -> Result<Vec<BulkProgress>> {
     get(&format!("{}/bulk", cluster_url(cluster))).await
 }
 
@@ -215,7 +215,7 @@ pub(crate) async fn session() -> Result<UserBody> {
     get("/api/v1/session").await
 }
 
-pub(crate) async fn login_offer() -> Result<LoginMethod> {
+pub(crate) async fn login_method() -> Result<LoginMethod> {
     get(LOGIN).await
 }
 
@@ -270,8 +270,8 @@ pub(crate) async fn try_recipe(cluster: &str, declaration: &Declaration) -> Resu
     post(&format!("{}/recipes/try", cluster_url(cluster)), declaration).await
 }
 
-pub(crate) async fn save_recipe(declaration: &Declaration, instead_of: Option<&str>) -> Result<()> {
-    let (method, url) = instead_of.map_or(("POST", RECIPES.to_owned()), |name| ("PUT", recipe_url(name)));
+pub(crate) async fn save_recipe(declaration: &Declaration, replaced_name: Option<&str>) -> Result<()> {
+    let (method, url) = replaced_name.map_or(("POST", RECIPES.to_owned()), |name| ("PUT", recipe_url(name)));
     send(method, &url, Some(&to_json(declaration)?)).await.map(drop)
 }
 

@@ -25,7 +25,7 @@ pub enum ConnectionStatus {
 }
 
 impl ConnectionStatus {
-    /// For tests.
+    /// The value of `data-state`, which tests read.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Offline => "offline",

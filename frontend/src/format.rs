@@ -120,7 +120,7 @@ pub fn format_time(epoch_millis: i64, offset_minutes: i64) -> String {
 }
 
 /// The points of a polyline; empty for fewer than two values. The scale starts at 0.
-pub fn points(values: &[u32], width: f64, height: f64) -> String {
+pub fn polyline_points(values: &[u32], width: f64, height: f64) -> String {
     if values.len() < 2 {
         return String::new();
     }
@@ -224,13 +224,13 @@ mod tests {
 
     #[test]
     fn line_needs_two_points() {
-        assert_eq!(points(&[], 60.0, 16.0), "");
-        assert_eq!(points(&[5], 60.0, 16.0), "");
+        assert_eq!(polyline_points(&[], 60.0, 16.0), "");
+        assert_eq!(polyline_points(&[5], 60.0, 16.0), "");
     }
 
     #[test]
     fn scale_starts_at_zero() {
-        assert_eq!(points(&[0, 10, 5], 60.0, 16.0), "0.0,15.0 30.0,1.0 60.0,8.0");
-        assert_eq!(points(&[0, 0], 60.0, 16.0), "0.0,15.0 60.0,15.0");
+        assert_eq!(polyline_points(&[0, 10, 5], 60.0, 16.0), "0.0,15.0 30.0,1.0 60.0,8.0");
+        assert_eq!(polyline_points(&[0, 0], 60.0, 16.0), "0.0,15.0 60.0,15.0");
     }
 }

@@ -19,7 +19,7 @@ pub const SIGN_IN_PATH: &str = "/login";
 pub const MOMENT: &str = "at";
 /// The query parameter with the length of the time axis.
 pub const SPAN: &str = "span";
-/// The server accepts no longer URLs.
+/// The server rejects longer URLs.
 const MAX_BACK_LENGTH: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,7 +157,7 @@ impl Route {
     pub fn parse(path: &str, query: &str) -> Option<Self> {
         let mut segments = path.strip_prefix(&site_url("/"))?.trim_matches('/').split('/');
         let (Some("c"), Some(cluster)) = (segments.next(), segments.next()) else { return None };
-        let screen = segments.next().unwrap_or("overview");
+        let segment = segments.next().unwrap_or("overview");
         if cluster.is_empty() || segments.next().is_some() {
             return None;
         }
@@ -166,13 +166,13 @@ impl Route {
             let at = pairs.iter().position(|(key, _)| key == name)?;
             Some(pairs.remove(at).1)
         };
-        let page = match screen {
+        let page = match segment {
             "lock" => Page::Lock(take("path")?),
             "queue" => Page::Queue(take("path")?),
             "session" => Page::Session(take("id")?),
             "tree" => Page::Tree(take("path")),
             "audit" => Page::Audit(take("id")),
-            _ => PAGES.iter().map(|(_, page, _)| page).find(|page| page.segment() == screen)?.clone(),
+            _ => PAGES.iter().map(|(_, page, _)| page).find(|page| page.segment() == segment)?.clone(),
         };
         Some(Self { cluster: decode(cluster), page, query: pairs })
     }
@@ -213,8 +213,8 @@ impl Route {
     /// The list beside which the selected object is shown.
     pub fn list(self) -> Self {
         let page = self.page.clone().list_page();
-        let of_the_object = ["item", "session", "change", "view", "as"];
-        of_the_object.into_iter().fold(Self { page, ..self }, |route, key| route.with(key, ""))
+        let object_keys = ["item", "session", "change", "view", "as"];
+        object_keys.into_iter().fold(Self { page, ..self }, |route, key| route.with(key, ""))
     }
 
     /// Sets a query parameter, or removes it if the value is empty.

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::View;
 use zooscope_protocol::view::Overview;
 
-use crate::components::{Icon, dynamic, icon, level_class, sized};
+use crate::components::{Icon, dynamic, icon, level_class, sized_icon};
 use crate::connection_status::ConnectionStatus;
 use crate::format::{Level, format_number};
 use crate::router::{Page, Router};
@@ -87,7 +87,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
     view! {
         <aside class="rail" aria-label="Zooscope">
             <a class="brand" href=router.live_href(Page::Overview)>
-                {sized(Icon::LOGO, "20")} <span>"Zooscope"</span>
+                {sized_icon(Icon::LOGO, "20")} <span>"Zooscope"</span>
             </a>
             <nav aria-label="Main navigation">
                 {item(Page::Overview, Icon::OVERVIEW, none)}

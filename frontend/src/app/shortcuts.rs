@@ -64,7 +64,7 @@ fn click_shortcut_target(key: &str) -> bool {
     true
 }
 
-/// Without those that open a page.
+/// The shortcuts that open a page are in `PAGES`.
 const SHORTCUTS: [(&str, &str); 14] = [
     ("/", "Filter"),
     ("j  k", "Next and previous row"),

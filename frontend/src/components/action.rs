@@ -9,7 +9,7 @@ use zooscope_protocol::{
 };
 
 use crate::components::dynamic;
-use crate::state::{ClusterState, Reviews, item_identity, member_identity, use_view};
+use crate::state::{ClusterState, Reviews, expected_item, expected_member, use_view};
 use crate::text;
 
 #[derive(Clone, Copy)]
@@ -47,8 +47,9 @@ pub(crate) const REQUEUE: ActionButton =
     ActionButton::new("Requeue…", "Requeueing…", "requeue-button", "requeue").main();
 pub(crate) const REPLAY: ActionButton =
     ActionButton::new("Put back…", "Putting back…", "replay-button", "replay").main();
-const ASK: ActionButton = ActionButton::new("Ask…", "Asking…", "revoke-button", "revoke");
-const FORCE: ActionButton = ActionButton::new("Release…", "Releasing…", "rung-release-button", "release");
+const REVOKE: ActionButton = ActionButton::new("Ask…", "Asking…", "revoke-button", "revoke");
+const FORCE_RELEASE: ActionButton =
+    ActionButton::new("Release…", "Releasing…", "rung-release-button", "release");
 const CURE: ActionButton = ActionButton::new("Repair…", "Repairing…", "cure-button", "cure");
 const EVICT: ActionButton = ActionButton::new("Release all locks…", "Releasing…", "evict-button", "evict");
 
@@ -113,7 +114,7 @@ fn release_button(
     let target = move || lock().and_then(|_| Some(holder()?.path));
     action_button(button, lock, target, disabled_reason, move |reviews| {
         if let (Some(lock), Some(holder)) = untrack(|| (lock(), holder())) {
-            let seen = member_identity(&holder);
+            let seen = expected_member(&holder);
             reviews.start(lock, Action::Release(seen.target()), Some(seen));
         }
     })
@@ -157,7 +158,7 @@ pub(crate) fn release_member(
 }
 
 /// The plan reports restrictions of the recipe.
-pub(crate) fn release_position(membership: Memo<Option<LockMembership>>) -> AnyView {
+pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> AnyView {
     let lock = move || membership.read().as_ref().map(|membership| membership.lock.clone());
     let member = move || membership.read().as_ref().map(|membership| membership.member.clone());
     let disabled_reason = move || {
@@ -192,14 +193,14 @@ pub(crate) fn item_button(
     let path = queue.clone();
     let target = move || item.read().as_ref().map(|item| item.path.clone());
     let review = move |reviews: Reviews| {
-        if let Some(seen) = item.get_untracked().as_ref().map(item_identity) {
+        if let Some(seen) = item.get_untracked().as_ref().map(expected_item) {
             reviews.start(queue.clone(), action(seen.target()), Some(seen));
         }
     };
     action_button(button, move || Some(path.clone()), target, disabled_reason, review)
 }
 
-/// `None` if the console cannot do it.
+/// `None` for a remedy that the console cannot execute.
 pub(crate) fn remedy_button(
     lock: &ZnodePath,
     kind: RemedyKind,
@@ -207,8 +208,8 @@ pub(crate) fn remedy_button(
     member: Memo<Option<Member>>,
 ) -> Option<AnyView> {
     let button = match kind {
-        RemedyKind::Revoke => ASK,
-        RemedyKind::Release => FORCE,
+        RemedyKind::Revoke => REVOKE,
+        RemedyKind::Release => FORCE_RELEASE,
         RemedyKind::Cure => CURE,
         RemedyKind::Stop => return None,
     };
@@ -221,7 +222,7 @@ pub(crate) fn remedy_button(
     let (lock, path) = (lock.clone(), lock.clone());
     let review = move |reviews: Reviews| {
         let Some(target) = untrack(target) else { return };
-        let seen = member.get_untracked().as_ref().map(member_identity);
+        let seen = member.get_untracked().as_ref().map(expected_member);
         let action = match (kind, &seen) {
             (RemedyKind::Revoke, Some(seen)) => Action::Revoke(seen.target()),
             (RemedyKind::Release, Some(seen)) => Action::Release(seen.target()),

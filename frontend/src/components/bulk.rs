@@ -12,21 +12,21 @@ use zooscope_protocol::bulk::{
 use crate::api::ApiError;
 use crate::browser::after_dialog_closes;
 use crate::components::{
-    ConfirmFields, ConfirmForm, button, confirm_form, dialog_head, dynamic, level_mark, modal, path_text,
-    problem_banner, prose, sentences, sheet_head, sheet_part, skeleton, step_up_banner, warning_list,
+    ConfirmFields, ConfirmForm, button, confirm_form, dialog_head, dialog_section, dynamic, level_mark,
+    modal, path_text, problem_banner, prose, review_head, sentences, skeleton, step_up_banner, warning_list,
 };
 use crate::format::{Level, escape_invisible, format_number, json_name};
 use crate::router::{Page, Router};
-use crate::state::{BulkJob, BulkJobs, BulkReview, BulkSheet, ClusterState, Toasts};
+use crate::state::{BulkDialog, BulkJob, BulkJobs, BulkReview, ClusterState, Toasts};
 use crate::{api, text};
 
 const MAX_EXCLUDED_SHOWN: usize = 200;
 const MAX_RESULTS_SHOWN: usize = 300;
 
-pub(crate) fn bulk_dialog(shown: BulkSheet) -> AnyView {
+pub(crate) fn bulk_dialog(shown: BulkDialog) -> AnyView {
     match shown {
-        BulkSheet::Review(review) => review_bulk(*review),
-        BulkSheet::Job(digest) => bulk_progress(digest),
+        BulkDialog::Review(review) => review_bulk(*review),
+        BulkDialog::Job(digest) => bulk_progress(digest),
     }
 }
 
@@ -62,7 +62,7 @@ fn review_bulk(review: BulkReview) -> AnyView {
     let key = StoredValue::new(api::new_idempotency_key());
     let title = text::bulk_title(&review.request.action);
     let destructive = matches!(review.request.action, BulkAction::Delete {});
-    let path = review.queue.to_string();
+    let path = review.subject.to_string();
     let review = StoredValue::new(review);
     let close = move || jobs.close();
     let plan = move || {
@@ -128,7 +128,7 @@ fn review_bulk(review: BulkReview) -> AnyView {
     let has_plan = Memo::new(move |_| plan_body.with(Option::is_some));
     let content = view! {
         <div class="sheet-body" data-action="bulk">
-            {sheet_head(title, &path, close)}
+            {review_head(title, &path, close)}
             {dynamic(move || problem(&stage.read(), plan, start))}
             {dynamic(move || (*stage.read() == Stage::Planning).then(|| skeleton(6)))}
             <div class="sheet-read">
@@ -158,7 +158,7 @@ fn problem(
             Some(banner("This is not possible", &error.message(), again))
         }
         Stage::NotStarted(_, error) => {
-            // Without a code nobody knows whether it has started. The idempotency key prevents a second start.
+            // Without a code the job may have started. The idempotency key prevents a second start.
             let (title, body) = match error.code() {
                 Some(_) => ("Nothing was changed", error.message()),
                 None => ("Result unknown", format!("{} {}", error.message(), text::BULK_START_UNKNOWN)),
@@ -171,22 +171,22 @@ fn problem(
 
 fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
     let number = |number: u32| format_number(u64::from(number));
-    let item = |left: &ExcludedZnode| {
-        let path = left.path.to_string();
+    let item = |excluded: &ExcludedZnode| {
+        let path = excluded.path.to_string();
         view! {
             <li data-path=path.clone()>
-                <span class="mono" title=path.clone()>{escape_invisible(left.path.name())}</span>
-                " " <span class="soft">{prose(&left.detail)}</span>
+                <span class="mono" title=path.clone()>{escape_invisible(excluded.path.name())}</span>
+                " " <span class="soft">{prose(&excluded.detail)}</span>
             </li>
         }
     };
-    let left: Vec<_> = plan.refused.iter().take(MAX_EXCLUDED_SHOWN).map(item).collect();
-    let more = (plan.refused_count as usize).saturating_sub(left.len());
-    let left_out = (plan.refused_count > 0).then(|| {
+    let excluded: Vec<_> = plan.refused.iter().take(MAX_EXCLUDED_SHOWN).map(item).collect();
+    let more = (plan.refused_count as usize).saturating_sub(excluded.len());
+    let skipped = (plan.refused_count > 0).then(|| {
         view! {
             <details class="left-out" open=true data-testid="bulk-left-out">
                 <summary>"Skipped " <span class="num">{number(plan.refused_count)}</span></summary>
-                <ul>{left}</ul>
+                <ul>{excluded}</ul>
                 {(more > 0).then(|| view! { <p class="footnote">{text::and_more(more as u32)}</p> })}
             </details>
         }
@@ -198,8 +198,8 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
             <dt>"Batches"</dt>
             <dd class="num">{number(plan.batches)}</dd>
         </dl>
-        {left_out}
-        {sheet_part("Effects", sentences(&plan.effects, "effects"))}
+        {skipped}
+        {dialog_section("Effects", sentences(&plan.effects, "effects"))}
         {warning_list(&plan.warnings)}
     }
 }
@@ -207,40 +207,40 @@ fn plan_summary(plan: &BulkPlan) -> impl IntoView + use<> {
 fn bulk_progress(digest: String) -> AnyView {
     let jobs = expect_context::<BulkJobs>();
     let close = move || jobs.close();
-    let Some(known) = jobs.job(&digest) else { return ().into_any() };
-    let run = Memo::new(move |_| jobs.job(&digest));
-    let title = text::bulk_title(&known.progress.action);
-    let path = known.progress.subject.to_string();
-    let count = known.progress.count;
+    let Some(initial) = jobs.job(&digest) else { return ().into_any() };
+    let job = Memo::new(move |_| jobs.job(&digest));
+    let title = text::bulk_title(&initial.progress.action);
+    let path = initial.progress.subject.to_string();
+    let count = initial.progress.count;
     let done =
-        move || run.read().as_ref().map_or(0, |run| run.progress.count.saturating_sub(run.progress.left));
-    let state = Memo::new(move |_| run.read().as_ref().map(|run| run.progress.state));
+        move || job.read().as_ref().map_or(0, |job| job.progress.count.saturating_sub(job.progress.left));
+    let state = Memo::new(move |_| job.read().as_ref().map(|job| job.progress.state));
     let name = move || state.get().map(|state| json_name(&state));
-    let because = move || {
-        let run = run.read();
-        let run = run.as_ref()?;
-        let words = run.connection_error.as_ref().or(run.progress.because.as_ref())?;
-        Some(view! { <p class="warn" role="alert" data-testid="bulk-because">{prose(words)}</p> })
+    let reason = move || {
+        let job = job.read();
+        let job = job.as_ref()?;
+        let reason = job.connection_error.as_ref().or(job.progress.because.as_ref())?;
+        Some(view! { <p class="warn" role="alert" data-testid="bulk-because">{prose(reason)}</p> })
     };
     let figure = move |name: &'static str, testid: &'static str, read: fn(&BulkJob) -> u32| {
-        let value = move || run.read().as_ref().map(|run| format_number(u64::from(read(run))));
+        let value = move || job.read().as_ref().map(|job| format_number(u64::from(read(job))));
         view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{value}</dd></div> }
     };
-    let over = Memo::new(move |_| run.read().as_ref().is_none_or(|run| run.progress.is_finished()));
+    let is_finished = Memo::new(move |_| job.read().as_ref().is_none_or(|job| job.progress.is_finished()));
     let actions = move || {
-        if over.get() {
+        if is_finished.get() {
             let restore = move || {
-                let Some(BulkJob { cluster, progress, .. }) = run.get_untracked() else { return };
-                let (queue, select) =
+                let Some(BulkJob { cluster, progress, .. }) = job.get_untracked() else { return };
+                let (subject, select) =
                     (progress.subject, Selection::Job(SelectedJob { job: progress.digest }));
                 let request = BulkRequest { action: BulkAction::Restore {}, select };
                 close();
-                after_dialog_closes(move || jobs.review(BulkReview { cluster, queue, request }));
+                after_dialog_closes(move || jobs.review(BulkReview { cluster, subject, request }));
             };
-            let can_restore = run.read_untracked().as_ref().is_some_and(|run| {
+            let can_restore = job.read_untracked().as_ref().is_some_and(|job| {
                 let can_undo =
-                    matches!(run.progress.action, BulkAction::Delete {} | BulkAction::SetAcl { .. });
-                can_undo && run.progress.done > 0
+                    matches!(job.progress.action, BulkAction::Delete {} | BulkAction::SetAcl { .. });
+                can_undo && job.progress.done > 0
             });
             return view! {
                 {button("bulk-close", "Close", close)}
@@ -250,8 +250,8 @@ fn bulk_progress(digest: String) -> AnyView {
         }
         let stopping = move || state.get() == Some(BulkState::Stopping);
         let press = move |_| {
-            if let Some(run) = run.get_untracked() {
-                jobs.stop(&run);
+            if let Some(job) = job.get_untracked() {
+                jobs.stop(&job);
             }
         };
         view! {
@@ -262,7 +262,7 @@ fn bulk_progress(digest: String) -> AnyView {
         }
         .into_any()
     };
-    let list = move || run.read().as_ref().map(|run| results(&run.results));
+    let list = move || job.read().as_ref().map(|job| results(&job.results));
     let content = view! {
         <div class="sheet-body" data-action="bulk">
             {dialog_head(view! { <h2><span>{title}</span> <span class="mono">{path_text(&path)}</span></h2> }, close)}
@@ -271,16 +271,16 @@ fn bulk_progress(digest: String) -> AnyView {
                 <p class="strong" role="status">{dynamic(move || state.get().map(text::bulk_state))}</p>
                 <progress max=count.to_string() prop:value=move || f64::from(done()) aria-label=title></progress>
                 <dl class="figures">
-                    {figure("Done", "bulk-done", |run| run.progress.done)}
-                    {figure("Changed in the meantime", "bulk-changed", |run| run.progress.changed)}
-                    {figure("Failed", "bulk-failed", |run| run.progress.failed)}
-                    {figure("Unknown", "bulk-unknown", |run| run.progress.unknown)}
-                    {figure("Remaining", "bulk-to-do", |run| run.progress.left)}
+                    {figure("Done", "bulk-done", |job| job.progress.done)}
+                    {figure("Changed in the meantime", "bulk-changed", |job| job.progress.changed)}
+                    {figure("Failed", "bulk-failed", |job| job.progress.failed)}
+                    {figure("Unknown", "bulk-unknown", |job| job.progress.unknown)}
+                    {figure("Remaining", "bulk-to-do", |job| job.progress.left)}
                 </dl>
-                {dynamic(because)}
+                {dynamic(reason)}
                 <div class="sheet-actions">{dynamic(actions)}</div>
             </section>
-            {sheet_part("Results", dynamic(list))}
+            {dialog_section("Results", dynamic(list))}
             </div>
         </div>
     };
@@ -292,9 +292,9 @@ fn results(results: &[BulkResult]) -> impl IntoView + use<> {
     let not_done = results.iter().filter(|result| result.outcome != BulkOutcome::Done);
     let done = results.iter().filter(|result| result.outcome == BulkOutcome::Done);
     let rows: Vec<_> = not_done.chain(done).take(MAX_RESULTS_SHOWN).map(row).collect();
-    let cut = (results.len() > MAX_RESULTS_SHOWN)
+    let truncated = (results.len() > MAX_RESULTS_SHOWN)
         .then(|| view! { <p class="footnote">{text::shown_of(MAX_RESULTS_SHOWN, results.len() as u32)}</p> });
-    view! { <ul class="bulk-results">{rows}</ul> {cut} }
+    view! { <ul class="bulk-results">{rows}</ul> {truncated} }
 }
 
 fn row(result: &BulkResult) -> impl IntoView + use<> {

@@ -32,8 +32,8 @@ pub(crate) fn modal(
         }
     });
     // Clicks on the backdrop are reported as clicks on the dialog.
-    let pressed = move |event: web_sys::MouseEvent| {
-        let on_veil = dialog.get_untracked().is_some_and(|dialog| {
+    let handle_click = move |event: web_sys::MouseEvent| {
+        let on_backdrop = dialog.get_untracked().is_some_and(|dialog| {
             let bounds = dialog.get_bounding_client_rect();
             let (x, y) = (f64::from(event.client_x()), f64::from(event.client_y()));
             let inside = (bounds.left()..=bounds.right()).contains(&x)
@@ -41,7 +41,7 @@ pub(crate) fn modal(
             // Keyboard clicks have the position 0, 0.
             !inside && event.detail() > 0
         });
-        if on_veil {
+        if on_backdrop {
             close();
         }
     };
@@ -55,7 +55,7 @@ pub(crate) fn modal(
                 event.prevent_default();
                 close();
             }
-            on:click=pressed
+            on:click=handle_click
         >
             {content.into_any()}
         </dialog>
@@ -108,12 +108,12 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
 }
 
 /// A part of a plan or its result.
-pub(crate) fn sheet_part(title: &'static str, content: impl IntoView + 'static) -> AnyView {
+pub(crate) fn dialog_section(title: &'static str, content: impl IntoView + 'static) -> AnyView {
     view! { <section class="sheet-part"><h3>{title}</h3> {content.into_any()}</section> }.into_any()
 }
 
 /// The title with the path and the environment of the cluster.
-pub(crate) fn sheet_head(title: &'static str, path: &str, close: impl Fn() + 'static) -> AnyView {
+pub(crate) fn review_head(title: &'static str, path: &str, close: impl Fn() + 'static) -> AnyView {
     let title = view! { <h2><span>{title}</span> <span class="mono">{path_text(path)}</span> <EnvironmentLabel/></h2> };
     dialog_head(title, close)
 }

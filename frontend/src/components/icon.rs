@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 
-/// The path of its drawing.
+/// The `d` attribute of an SVG path.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Icon(&'static str);
 
@@ -72,10 +72,10 @@ impl Icon {
 }
 
 pub(crate) fn icon(icon: Icon) -> impl IntoView + use<> {
-    sized(icon, "16")
+    sized_icon(icon, "16")
 }
 
-pub(crate) fn sized(icon: Icon, size: &'static str) -> impl IntoView + use<> {
+pub(crate) fn sized_icon(icon: Icon, size: &'static str) -> impl IntoView + use<> {
     view! {
         <svg
             width=size

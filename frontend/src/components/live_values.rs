@@ -6,7 +6,7 @@ use zooscope_protocol::{ClientInfo, Timestamp};
 use crate::components::level_class;
 use crate::format::{
     Level, TextPart, format_countdown, format_duration_seconds, format_time, format_timestamp, or_unknown,
-    points, split_timestamps,
+    polyline_points, split_timestamps,
 };
 use crate::lists::Highlight;
 use crate::state::{Stream, browser_time_ms, utc_offset_minutes};
@@ -156,7 +156,7 @@ const HEIGHT: f64 = 18.0;
 pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> impl IntoView {
     let values = Memo::new(move |_| values());
     let text = move || values.with(|values| text::trend(values.first().copied(), values.last().copied()));
-    let line = move || values.with(|values| points(values, WIDTH, HEIGHT));
+    let line = move || values.with(|values| polyline_points(values, WIDTH, HEIGHT));
     let area = move || {
         let line = line();
         if line.is_empty() { line } else { format!("0,{HEIGHT} {line} {WIDTH},{HEIGHT}") }

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 
-use crate::components::{Icon, button, dynamic, sized};
+use crate::components::{Icon, button, dynamic, sized_icon};
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, ViewHandle};
@@ -21,7 +21,7 @@ fn empty_state_with(
 ) -> AnyView {
     view! {
         <div class="empty" data-testid="empty">
-            {sized(icon, "28")}
+            {sized_icon(icon, "28")}
             <p class="strong">{title.into()}</p>
             <p class="soft">{body.into()}</p>
             {next_step.into_any()}
@@ -64,7 +64,7 @@ pub(crate) fn skeleton(rows: usize) -> AnyView {
 pub(crate) fn error_state(title: impl Into<String>, body: impl Into<String>) -> AnyView {
     view! {
         <div class="empty" role="alert" data-testid="notice">
-            <span class="mark warn">{sized(Icon::WARN, "28")}</span>
+            <span class="mark warn">{sized_icon(Icon::WARN, "28")}</span>
             <p class="strong">{title.into()}</p>
             <p class="soft">{body.into()}</p>
         </div>
@@ -102,7 +102,7 @@ fn scan_progress(read: u64, expected: u64) -> AnyView {
     let share = if expected == 0 { 0.0 } else { (read as f64 / expected as f64).min(1.0) * 100.0 };
     view! {
         <div class="empty" data-testid="scanning">
-            {sized(Icon::SEARCH, "28")}
+            {sized_icon(Icon::SEARCH, "28")}
             <p class="strong">"Loading all znodes"</p>
             <div class="meter" role="progressbar" aria-valuemin="0" aria-valuemax="100" aria-valuenow=format!("{share:.0}")>
                 <span style:width=format!("{share:.1}%")></span>

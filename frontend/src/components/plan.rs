@@ -7,7 +7,7 @@ use zooscope_protocol::action::{ExcludedZnode, ExecutionResult, ExpectedZnode, S
 use zooscope_protocol::{Outcome, Plan, PlanMessage};
 
 use crate::components::{
-    CopyButton, Icon, age, dynamic, icon, level_class, level_mark, local_and_utc, prose, sheet_part,
+    CopyButton, Icon, age, dialog_section, dynamic, icon, level_class, level_mark, local_and_utc, prose,
 };
 use crate::format::{Level, json_name, or_unknown};
 use crate::router::{Page, Router};
@@ -65,7 +65,7 @@ pub(crate) fn identity_table(
 
 pub(crate) fn plan_details(plan: &Plan) -> impl IntoView + use<> {
     view! {
-        {sheet_part("Effects", sentences(&plan.effects, "effects"))}
+        {dialog_section("Effects", sentences(&plan.effects, "effects"))}
         {warning_list(&plan.warnings)}
         {excluded_znodes(&plan.excluded)}
         {steps_and_checks(plan)}
@@ -79,8 +79,8 @@ pub(crate) fn steps_and_checks(plan: &Plan) -> impl IntoView + use<> {
     };
     let steps = view! { <ol class="steps">{plan.steps.iter().map(step).collect_view()}</ol> };
     let guards =
-        (!plan.guards.is_empty()).then(|| sheet_part("Final checks", sentences(&plan.guards, "guards")));
-    view! { {sheet_part("Steps", steps)} {guards} }
+        (!plan.guards.is_empty()).then(|| dialog_section("Final checks", sentences(&plan.guards, "guards")));
+    view! { {dialog_section("Steps", steps)} {guards} }
 }
 
 pub(crate) fn sentences(messages: &[PlanMessage], class: &'static str) -> impl IntoView + use<> {
@@ -100,7 +100,7 @@ pub(crate) fn warning_list(warnings: &[PlanMessage]) -> impl IntoView + use<> {
     };
     (!warnings.is_empty()).then(|| {
         let rows = warnings.iter().map(row).collect_view();
-        sheet_part("Risks", view! { <ul class="sentences warnings">{rows}</ul> })
+        dialog_section("Risks", view! { <ul class="sentences warnings">{rows}</ul> })
     })
 }
 
@@ -217,7 +217,7 @@ pub(crate) fn excluded_znodes(excluded: &[ExcludedZnode]) -> impl IntoView + use
     };
     let (rows, more) = collapsible_rows(excluded.to_vec(), row);
     (!excluded.is_empty())
-        .then(|| sheet_part("Not included", view! { <ul class="excluded">{rows}</ul> {more} }))
+        .then(|| dialog_section("Not included", view! { <ul class="excluded">{rows}</ul> {more} }))
 }
 
 fn collapsible_rows<T: Clone + Send + 'static>(

@@ -34,9 +34,9 @@ where
 }
 
 type Keys<K> = Box<dyn Fn() -> Vec<K> + Send + Sync>;
-type Draw<K> = Arc<dyn Fn(K, ReadSignal<usize>) -> AnyView + Send + Sync>;
+type Render<K> = Arc<dyn Fn(K, ReadSignal<usize>) -> AnyView + Send + Sync>;
 
-fn rows<K: Clone + Eq + Hash + Send + Sync + 'static>(keys: Keys<K>, render: Draw<K>) -> AnyView {
+fn rows<K: Clone + Eq + Hash + Send + Sync + 'static>(keys: Keys<K>, render: Render<K>) -> AnyView {
     view! { <ForEnumerate each=keys key=|key| key.clone() children=move |index, key| render(key, index)/> }
         .into_any()
 }
@@ -48,7 +48,7 @@ pub(crate) fn latest<T: Clone + PartialEq + Send + Sync + 'static>(
     Memo::new(move |before: Option<&Option<T>>| current().or_else(|| before.cloned().flatten()))
 }
 
-/// A text of a value that changes with it.
+/// A reactive text of a row. Empty without the row.
 pub(crate) fn text_of<T: Send + Sync + 'static>(
     value: Memo<Option<T>>,
     text: fn(&T) -> String,

@@ -17,7 +17,7 @@ use crate::components::review::plan_view::{details, holds_now, summary};
 use crate::components::review::target::{replan_on_change, successor};
 use crate::components::{
     ConfirmFields, ConfirmForm, button, confirm_form, dynamic, modal, problem_banner, result_panel,
-    sheet_head, skeleton, step_up_banner,
+    review_head, skeleton, step_up_banner,
 };
 use crate::format::Level;
 use crate::state::{BulkJobs, BulkReview, ClusterState, Review, Reviews, Stage, request_plan};
@@ -76,9 +76,9 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         }
         Review { cluster, action: Action::DeleteTree(tree), .. } => {
             close();
-            let (queue, select) = (tree.path.clone(), Selection::Tree(SelectedTree { tree }));
+            let (subject, select) = (tree.path.clone(), Selection::Tree(SelectedTree { tree }));
             let request = BulkRequest { action: BulkAction::Delete {}, select };
-            after_dialog_closes(move || bulk_jobs.review(BulkReview { cluster, queue, request }));
+            after_dialog_closes(move || bulk_jobs.review(BulkReview { cluster, subject, request }));
         }
         _ => {}
     };
@@ -195,7 +195,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     };
     let content = view! {
         <div class="sheet-body" class:changed=changed data-action=action>
-            {sheet_head(title, &path, close)}
+            {review_head(title, &path, close)}
             {dynamic(move || problem(&stage.read(), review_again, send, alternative))}
             {dynamic(move || (*stage.read() == Stage::Planning).then(|| skeleton(9)))}
             {dynamic(body)}

@@ -1,7 +1,7 @@
 //! The filter of the event list, for example `path:/jobs/** type:deleted mail`.
 //!
 //! All terms must match, but only one of several `type:` terms. Other words must occur in the path or note. Gaps
-//! always match, because nobody knows what happened in them.
+//! always match, because their events are unknown.
 
 use zooscope_protocol::{Event, EventKind, PathPattern, ZnodePath};
 

@@ -18,7 +18,6 @@ pub struct OrderInput<'a, K, S> {
     /// Rows of another source are shown in their new order immediately.
     pub source: S,
     pub paused: bool,
-    /// The visible rows.
     pub visible: Range<usize>,
     pub now: i64,
     /// Identifies the scheduled update. Updates in between bring no new rows.
@@ -112,7 +111,7 @@ fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<
 mod tests {
     use super::*;
 
-    type Shown = StableOrder<u32, u8>;
+    type Order = StableOrder<u32, u8>;
 
     fn input(keys: &[u32], now: i64) -> OrderInput<'_, u32, u8> {
         OrderInput { keys, source: 0, paused: false, visible: 0..10, now, tick: 0 }
@@ -124,30 +123,30 @@ mod tests {
 
     #[test]
     fn new_source_resets_order() {
-        let first = Shown::next(None, input(&[2, 1], 5_000));
+        let first = Order::next(None, input(&[2, 1], 5_000));
         assert_eq!((first.keys.as_slice(), first.next_update_ms), (&[2, 1][..], None));
         let other =
-            Shown::next(Some(&first), OrderInput { source: 1, paused: true, ..input(&[1, 2], 5_000) });
+            Order::next(Some(&first), OrderInput { source: 1, paused: true, ..input(&[1, 2], 5_000) });
         assert_eq!(other.keys, [1, 2]);
     }
 
     #[test]
     fn reordering_is_rate_limited() {
-        let first = Shown::next(None, input(&[1, 2, 3], 5_000));
-        let second = Shown::next(Some(&first), input(&[3, 1, 2], 6_000));
+        let first = Order::next(None, input(&[1, 2, 3], 5_000));
+        let second = Order::next(Some(&first), input(&[3, 1, 2], 6_000));
         assert_eq!((second.keys.as_slice(), second.next_update_ms), (&[3, 1, 2][..], None));
-        let third = Shown::next(Some(&second), input(&[4, 1, 2, 3], 6_400));
+        let third = Order::next(Some(&second), input(&[4, 1, 2, 3], 6_400));
         assert_eq!((third.keys.as_slice(), third.next_update_ms), (&[3, 1, 2, 4][..], Some(600)));
-        let fourth = Shown::next(Some(&third), input(&[4, 1, 2, 3], 7_000));
+        let fourth = Order::next(Some(&third), input(&[4, 1, 2, 3], 7_000));
         assert_eq!((fourth.keys.as_slice(), fourth.next_update_ms), (&[4, 1, 2, 3][..], None));
     }
 
     #[test]
     fn paused_list_keeps_its_order() {
-        let first = Shown::next(None, input(&[1, 2, 3], 5_000));
-        let paused = Shown::next(Some(&first), OrderInput { paused: true, ..input(&[3, 2, 4, 1], 9_000) });
+        let first = Order::next(None, input(&[1, 2, 3], 5_000));
+        let paused = Order::next(Some(&first), OrderInput { paused: true, ..input(&[3, 2, 4, 1], 9_000) });
         assert_eq!((paused.keys.as_slice(), paused.next_update_ms), (&[1, 2, 3, 4][..], None));
-        assert_eq!(Shown::next(Some(&paused), input(&[3, 2, 4, 1], 9_001)).keys, [3, 2, 4, 1]);
+        assert_eq!(Order::next(Some(&paused), input(&[3, 2, 4, 1], 9_001)).keys, [3, 2, 4, 1]);
         assert_eq!(merge_order(&["a", "b"], &["b"]), ["b"]);
         assert_eq!(merge_order::<&str>(&[], &["b", "a"]), ["b", "a"]);
     }
@@ -156,43 +155,43 @@ mod tests {
     fn rows_enter_in_small_steps() {
         let new_keys: Vec<u32> = (0..50).collect();
         let target = reversed(&new_keys);
-        let mut order = Shown::next(None, input(&new_keys, 0));
+        let mut order = Order::next(None, input(&new_keys, 0));
         for tick in 1..10 {
             let before: HashSet<u32> = order.keys[..10].iter().copied().collect();
-            order = Shown::next(Some(&order), OrderInput { tick, ..input(&target, 5_000) });
+            order = Order::next(Some(&order), OrderInput { tick, ..input(&target, 5_000) });
             // Content that arrives before the next tick brings no more rows.
-            let again = Shown::next(Some(&order), OrderInput { tick, ..input(&target, 5_050) });
+            let again = Order::next(Some(&order), OrderInput { tick, ..input(&target, 5_050) });
             assert_eq!((&again.keys, again.next_update_ms), (&order.keys, order.next_update_ms.map(|_| 0)));
             let entered = order.keys[..10].iter().filter(|key| !before.contains(key)).count();
             assert!(entered <= MAX_ENTERING_ROWS, "{entered} rows entered at once");
             let mut sorted = order.keys.clone();
             sorted.sort_unstable();
-            assert_eq!(sorted, new_keys, "no row is lost, and none twice");
+            assert_eq!(sorted, new_keys, "no row is lost or duplicated");
             if order.next_update_ms.is_none() {
                 assert_eq!((order.keys.as_slice(), tick), (target.as_slice(), 3));
                 return;
             }
             assert_eq!(order.next_update_ms, Some(0));
         }
-        panic!("it does not end: {:?}", order.keys);
+        panic!("the reordering does not end: {:?}", order.keys);
     }
 
     #[test]
     fn changes_during_reordering_keep_the_target() {
         let new_keys: Vec<u32> = (0..50).collect();
-        let first = Shown::next(None, input(&new_keys, 0));
-        let mut order = Shown::next(Some(&first), input(&reversed(&new_keys), 5_000));
+        let first = Order::next(None, input(&new_keys, 0));
+        let mut order = Order::next(Some(&first), input(&reversed(&new_keys), 5_000));
         let later: Vec<u32> = (0..40).chain(60..70).collect();
         let mut tick = 0;
         while order.next_update_ms == Some(0) {
             tick += 1;
-            order = Shown::next(Some(&order), OrderInput { tick, ..input(&later, 5_050) });
+            order = Order::next(Some(&order), OrderInput { tick, ..input(&later, 5_050) });
         }
         let target: Vec<u32> = (0..40).rev().chain(60..70).collect();
         assert_eq!(
             (order.keys.as_slice(), order.next_update_ms),
             (target.as_slice(), Some(REORDER_INTERVAL_MS))
         );
-        assert_eq!(Shown::next(Some(&order), input(&later, 6_050)).next_update_ms, Some(0));
+        assert_eq!(Order::next(Some(&order), input(&later, 6_050)).next_update_ms, Some(0));
     }
 }

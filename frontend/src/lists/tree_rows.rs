@@ -39,7 +39,7 @@ struct Run {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TreeRows {
     runs: Vec<Run>,
-    names: BTreeMap<String, Directory>,
+    directories: BTreeMap<String, Directory>,
     length: usize,
 }
 
@@ -83,7 +83,7 @@ impl Row {
 
 impl TreeRows {
     pub fn new(open: BTreeMap<String, Directory>) -> Self {
-        let mut tree = Self { runs: Vec::new(), names: open, length: 0 };
+        let mut tree = Self { runs: Vec::new(), directories: open, length: 0 };
         tree.push("", 0, 0, 1, 1);
         tree.append_children("/", 1);
         tree
@@ -98,11 +98,11 @@ impl TreeRows {
     }
 
     fn append_children(&mut self, path: &str, depth: usize) {
-        let Some(directory) = self.names.get(path) else { return };
+        let Some(directory) = self.directories.get(path) else { return };
         let total = directory.total.max(directory.start + directory.names.len());
         let mut open_children: Vec<(usize, String)> = Vec::new();
         let prefix = if path == "/" { "/".to_owned() } else { format!("{path}/") };
-        for (child, _) in self.names.range(prefix.clone()..) {
+        for (child, _) in self.directories.range(prefix.clone()..) {
             let Some(name) = child.strip_prefix(&prefix) else { break };
             if name.is_empty() || name.contains('/') {
                 continue;
@@ -146,7 +146,7 @@ impl TreeRows {
     fn row(&self, run: &Run, index: usize) -> Row {
         let loaded =
             |directory: &Directory| directory.names.get(index.checked_sub(directory.start)?).cloned();
-        let name = self.names.get(&run.parent).and_then(loaded);
+        let name = self.directories.get(&run.parent).and_then(loaded);
         Row { parent: run.parent.clone(), name, index, siblings: run.siblings, depth: run.depth }
     }
 
@@ -156,7 +156,7 @@ impl TreeRows {
             return Some(0);
         }
         let parent = parent_path(path)?;
-        let directory = self.names.get(parent)?;
+        let directory = self.directories.get(parent)?;
         let name = &path[parent.len() + usize::from(parent != "/")..];
         let loaded = directory.names.iter().position(|loaded| loaded == name)?;
         let index = directory.start + loaded;

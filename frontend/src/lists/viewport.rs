@@ -5,12 +5,12 @@ use std::ops::Range;
 /// Extra rows above and below the visible ones, so that fast scrolling shows no gaps.
 pub const OVERSCAN: usize = 8;
 
-pub fn visible(count: usize, row: f64, top: f64, height: f64) -> Range<usize> {
-    if count == 0 || row <= 0.0 {
+pub fn visible(count: usize, row_height: f64, top: f64, height: f64) -> Range<usize> {
+    if count == 0 || row_height <= 0.0 {
         return 0..0;
     }
-    let first = (top.max(0.0) / row).floor() as usize;
-    let shown = (height.max(0.0) / row).ceil() as usize + 1;
+    let first = (top.max(0.0) / row_height).floor() as usize;
+    let shown = (height.max(0.0) / row_height).ceil() as usize + 1;
     // If the list has become shorter, show its end until the browser scrolls.
     let first = first.min(count.saturating_sub(1));
     let end = first.saturating_add(shown).saturating_add(OVERSCAN).min(count);
@@ -18,8 +18,8 @@ pub fn visible(count: usize, row: f64, top: f64, height: f64) -> Range<usize> {
 }
 
 /// `None` if the row is visible already.
-pub fn scroll_to(index: usize, row: f64, top: f64, height: f64) -> Option<f64> {
-    let (start, end) = (index as f64 * row, (index + 1) as f64 * row);
+pub fn scroll_to(index: usize, row_height: f64, top: f64, height: f64) -> Option<f64> {
+    let (start, end) = (index as f64 * row_height, (index + 1) as f64 * row_height);
     if start < top {
         Some(start)
     } else if end > top + height {
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_can_be_seen_is_in_the_page() {
+    fn only_visible_rows_are_rendered() {
         assert_eq!(visible(100_000, 32.0, 0.0, 640.0), 0..29);
         let middle = visible(100_000, 32.0, 32_000.0, 640.0);
         assert_eq!(middle, 992..1029);
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_shrank_shows_its_end() {
+    fn shortened_list_shows_its_end() {
         let range = visible(5, 32.0, 10_000.0, 320.0);
         assert_eq!(range.end, 5);
         assert!(!range.is_empty());

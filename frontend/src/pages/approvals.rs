@@ -176,7 +176,7 @@ fn current_state(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -
     // The server checks the others.
     let rest = u32::try_from(znodes.len().saturating_sub(MAX_ZNODES)).unwrap_or(u32::MAX);
     let rest = (rest > 0).then(|| view! { <p class="quiet">{text::and_more(rest)}</p> });
-    let changed = Memo::new(move |_| request.read().as_ref().is_some_and(|r| r.changed));
+    let changed = Memo::new(move |_| request.read().as_ref().is_some_and(|request| request.changed));
     let summary = move || {
         let (level, text) = if changed.get() {
             (Level::Warn, text::CHANGED_SINCE_REQUEST)
@@ -234,13 +234,15 @@ fn actions(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> AnyV
     let user = expect_context::<CurrentUser>();
     let reviews = expect_context::<Reviews>();
     if !user.is_own_request(original) {
-        let is_waiting =
-            Memo::new(move |_| request.read().as_ref().is_some_and(|r| r.state == ApprovalState::Waiting));
+        let is_waiting = Memo::new(move |_| {
+            request.read().as_ref().is_some_and(|request| request.state == ApprovalState::Waiting)
+        });
         let original = original.clone();
         return dynamic(move || is_waiting.get().then(|| decision_form(&original, request))).into_any();
     }
     let label = move || {
-        let approved = request.read().as_ref().is_some_and(|r| r.state == ApprovalState::Approved);
+        let approved =
+            request.read().as_ref().is_some_and(|request| request.state == ApprovalState::Approved);
         if approved { "Review and execute…" } else { "Review…" }
     };
     let resumed = original.clone();
@@ -271,7 +273,7 @@ fn decision_form(target: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> 
         (!approver).then_some("Only administrators and approvers can decide.")
     };
     let approve_disabled_reason = move || {
-        let changed = request.read().as_ref().is_some_and(|r| r.changed);
+        let changed = request.read().as_ref().is_some_and(|request| request.changed);
         not_approver().or(changed.then_some(text::CHANGED_SINCE_REQUEST))
     };
     let reject_disabled_reason = move || {

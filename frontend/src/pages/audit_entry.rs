@@ -25,10 +25,10 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) fn audit_entry_page(id: String) -> AnyView {
     let action = RwSignal::new(None::<Result<AuditAction, ApiError>>);
-    let wanted = StoredValue::new(id.clone());
+    let entry_id = StoredValue::new(id.clone());
     let load = move || {
         spawn_local(async move {
-            let Some(id) = wanted.try_get_value() else { return };
+            let Some(id) = entry_id.try_get_value() else { return };
             let response = api::audit_action(&id).await;
             let _ = action.try_set(Some(response));
         });
@@ -178,8 +178,9 @@ fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
     let shown = if snapshot.masked && has_data {
         view! { <p class="footnote">{text::DATA_MASKED}</p> }.into_any()
     } else {
-        let cut = snapshot.truncated.then(|| view! { <p class="footnote">"All data is stored."</p> });
-        view! { {has_data.then(|| data_view(Signal::derive(move || data.clone()), None))} {cut} }.into_any()
+        let truncated = snapshot.truncated.then(|| view! { <p class="footnote">"All data is stored."</p> });
+        view! { {has_data.then(|| data_view(Signal::derive(move || data.clone()), None))} {truncated} }
+            .into_any()
     };
     view! {
         <div class="image" data-testid="entry-image" data-path=snapshot.path.to_string()>

@@ -24,7 +24,7 @@ use crate::{api, text};
 
 const MAX_ROWS: usize = 10;
 const AXIS_LABELS: i64 = 9;
-/// The moment of a cell is found among so many contenders.
+/// The number of contenders to load for finding the busiest moment of a cell.
 const MAX_CONTENDERS: usize = 1_000;
 /// The server adds waits to the column in which it saves them.
 const MAX_SAVE_DELAY_MS: i64 = 15_000;

@@ -20,7 +20,7 @@ pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, to_graph: bool) -> i
 
 fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
-    let seen_once = (!deadlock.confirmed)
+    let unconfirmed = (!deadlock.confirmed)
         .then(|| view! { <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span> });
     let name = |member: &DeadlockMember| session_name(member.session, member.identity.as_deref());
     let names: Vec<String> = deadlock.members.iter().map(name).collect();
@@ -41,7 +41,7 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
             <div class="grow">
                 <p class="deadlock-head">
                     <span class="strong">{text::deadlock_members(&names)} " " {age(deadlock.since)}</span>
-                    {seen_once}
+                    {unconfirmed}
                 </p>
                 <p class="sentence">{members}</p>
                 {suggestion}

@@ -1,4 +1,4 @@
-//! Problems that lasted longer than ten seconds. Those that continue come first.
+//! Problems that lasted longer than ten seconds. Open incidents come first.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ const MUTES: [(u32, &str); 5] =
 struct IncidentList {
     router: Router,
     toasts: Toasts,
-    /// How many of those that are over.
+    /// The number of closed incidents to load.
     limit: RwSignal<usize>,
     loaded: RwSignal<Option<Vec<Incident>>>,
     error: RwSignal<Option<String>>,

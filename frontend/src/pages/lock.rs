@@ -36,8 +36,8 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     let state = Memo::new(move |_| (view.is_ready(), lock.with(Option::is_some)));
     let findings =
         Memo::new(move |_| lock.read().as_ref().map(|lock| lock.findings.clone()).unwrap_or_default());
-    let hands_off = Memo::new(move |_| lock.read().as_ref()?.hands_off.clone());
-    let because =
+    let protection = Memo::new(move |_| lock.read().as_ref()?.hands_off.clone());
+    let explanation =
         view.select(|detail: &LockDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
     let declare = Memo::new(move |_| {
         let route = |detail: &LockDetail| {
@@ -72,10 +72,10 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     let now = move || {
         let (body, tree_path) = (body.clone(), own_path.clone());
         view! {
-            {dynamic(move || hands_off.get().map(protection_note))}
+            {dynamic(move || protection.get().map(protection_note))}
             {remedies::findings_with_cures(view, &znode, findings)}
             {dynamic(body)}
-            {dynamic(move || because.get().map(detection_note))}
+            {dynamic(move || explanation.get().map(detection_note))}
             {dynamic(move || declare.get().map(|href| view! {
                 <p class="footnote">
                     <a class="link" href=href title=text::DECLARE_THIS_HINT data-testid="declare-layout">"Declare this layout"</a>
@@ -169,7 +169,7 @@ fn member_row(
     let holds =
         Memo::new(move |_| member.read().as_ref().is_some_and(|member| member.state == MemberState::Holding));
     let router = expect_context::<Router>();
-    let knot = move || match member.read().as_ref().map(|member| member.state) {
+    let marker_class = move || match member.read().as_ref().map(|member| member.state) {
         Some(MemberState::Holding) => "marker holds",
         Some(MemberState::Present) => "marker present",
         _ => "marker waits",
@@ -186,7 +186,7 @@ fn member_row(
         let held = first.then(|| lock.read().as_ref()?.held_since).flatten();
         held.or_else(|| member.read().as_ref().map(|member| member.created))
     };
-    let not_seen =
+    let is_upper_bound =
         move || holds.get() && !lock.read().as_ref().is_some_and(|lock| lock.held_seen && index.get() == 0);
     let state_word = move || {
         let kind = lock.read().as_ref().map(|lock| lock.kind);
@@ -244,16 +244,16 @@ fn member_row(
         move || (holds.get() && several_holders.get()).then(|| release_member(RELEASE, lock, member));
     view! {
         <li class="member-row" class:holds=holds data-testid=move || if holds.get() { "holder" } else { "waiter" } data-path=path>
-            <span class=knot aria-hidden="true"></span>
+            <span class=marker_class aria-hidden="true"></span>
             <span class="place num">{dynamic(position)}</span>
             <span class="who">
                 <span class="strong" title=name>{text_of(member, member_name)}</span>
                 <span class="mono soft">{dynamic(client)}</span>
                 {dynamic(move || mode().map(|mode| view! { <span class="chip">{mode}</span> }))}
             </span>
-            <span class="span num" title=move || not_seen().then_some(text::HELD_NOT_SEEN)>
+            <span class="span num" title=move || is_upper_bound().then_some(text::HELD_NOT_SEEN)>
                 <span class="quiet">{dynamic(state_word)}" "</span>
-                {dynamic(move || not_seen().then_some("≤ "))}
+                {dynamic(move || is_upper_bound().then_some("≤ "))}
                 {elapsed_with_level(since, level)}
             </span>
             {dynamic(session)}

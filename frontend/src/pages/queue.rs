@@ -71,8 +71,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let context = QueueContext::new(view, queue_path, queue, disabled_reason);
     let findings =
         Memo::new(move |_| queue.read().as_ref().map(|queue| queue.findings.clone()).unwrap_or_default());
-    let hands_off = Memo::new(move |_| queue.read().as_ref()?.hands_off.clone());
-    let because =
+    let protection = Memo::new(move |_| queue.read().as_ref()?.hands_off.clone());
+    let explanation =
         view.select(|detail: &QueueDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
     let kind =
         ListKind { role: "grid", class: "t-items", label: "Items in processing order", one_line: false };
@@ -137,8 +137,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             {detail_head(view! { <h1 class="path-title">{path_links(&path)}</h1> }, (), dynamic(facts))}
             {dynamic(move || state.get().1.then(|| queue_figures(queue)))}
             <div class="pad">
-                {dynamic(move || because.get().map(detection_note))}
-                {dynamic(move || hands_off.get().map(protection_note))}
+                {dynamic(move || explanation.get().map(detection_note))}
+                {dynamic(move || protection.get().map(protection_note))}
                 {dynamic(move || findings.with(|findings| finding_list(findings)))}
             </div>
             {dynamic(tools)}

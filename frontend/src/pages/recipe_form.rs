@@ -138,7 +138,7 @@ enum TrialState {
     Refused(String),
 }
 
-/// `taken` has the existing names, each with whether it was saved in the console.
+/// Each of `existing_names` says whether its recipe was saved in the console.
 pub(crate) fn recipe_form(
     form: RecipeForm,
     existing_names: Memo<Vec<(String, bool)>>,
@@ -289,8 +289,8 @@ fn trial_result(state: &TrialState) -> AnyView {
         TrialState::Loading(None) => view! { <p class="quiet">"Searching…"</p> }.into_any(),
         TrialState::Loading(Some(trial)) => view! { <div class="old">{recognised_paths(trial)}</div> }.into_any(),
         TrialState::Found(trial) => recognised_paths(trial).into_any(),
-        TrialState::Refused(why) => view! {
-            <p class="finding warn" role="alert" data-testid="trial-refused">{level_mark(Level::Warn)} <span class="grow">{why.clone()}</span></p>
+        TrialState::Refused(reason) => view! {
+            <p class="finding warn" role="alert" data-testid="trial-refused">{level_mark(Level::Warn)} <span class="grow">{reason.clone()}</span></p>
         }
         .into_any(),
     }
@@ -321,7 +321,7 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
     let target = matched.path.to_string();
     let holders: Vec<String> = matched.holders.iter().map(member_name).collect();
     let holders = if holders.is_empty() { UNKNOWN.to_owned() } else { holders.join(", ") };
-    let today = matched.today.as_ref().map_or_else(|| "not detected".to_owned(), recipe_summary);
+    let current_recipe = matched.today.as_ref().map_or_else(|| "not detected".to_owned(), recipe_summary);
     view! {
         <li class="match">
             <a class="link mono" href=router.live_href(Page::Tree(Some(target)))>{path_text(matched.path.as_str())}</a>
@@ -329,7 +329,7 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
                 <span>{text::trial_members(matched.members, matched.others)}</span>
                 <span><span class="quiet">"Holder "</span> {holders}</span>
                 <span class="num">{text::clients_wait(matched.waiting)}</span>
-                <span><span class="quiet">"Currently "</span> {today}</span>
+                <span><span class="quiet">"Currently "</span> {current_recipe}</span>
             </p>
             {matched.hands_off.clone().map(protection_note)}
         </li>
@@ -364,12 +364,12 @@ fn save_button(
     });
     let press = move |_| {
         let Some(declaration) = declaration.get_untracked() else { return };
-        let instead_of = form.edited_name.get_untracked();
+        let replaced_name = form.edited_name.get_untracked();
         is_saving.set(true);
         spawn_local(async move {
-            match api::save_recipe(&declaration, instead_of.as_deref()).await {
+            match api::save_recipe(&declaration, replaced_name.as_deref()).await {
                 Ok(()) => {
-                    let verb = if instead_of.is_some() { "Changed" } else { "Saved" };
+                    let verb = if replaced_name.is_some() { "Changed" } else { "Saved" };
                     let name = &declaration.name;
                     toasts.show_success(format!("{verb} declared.{name}. The tree is being scanned again."));
                     form.clear();

@@ -161,9 +161,9 @@ fn row_buttons(
     .into_any()
 }
 
-fn undo_remove(declaration_copy: Declaration, toasts: Toasts, load: impl Fn() + 'static) {
+fn undo_remove(declaration: Declaration, toasts: Toasts, load: impl Fn() + 'static) {
     spawn_local(async move {
-        match api::save_recipe(&declaration_copy, None).await {
+        match api::save_recipe(&declaration, None).await {
             Ok(()) => load(),
             Err(error) => toasts.show_error(&error),
         }
@@ -182,7 +182,7 @@ fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
             </tr>
         }
     };
-    let part_of = |queues: bool| {
+    let group = |queues: bool| {
         let is_in_group = |recipe: &&BuiltInRecipe| matches!(recipe.kind, RecipeKind::Queue(_)) == queues;
         let rows: Vec<_> = recipes.iter().filter(is_in_group).map(row).collect();
         let title = if queues { "Queues" } else { "Locks" };
@@ -205,7 +205,7 @@ fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
                     <th scope="col">"Layout"</th>
                 </tr>
             </thead>
-            {part_of(false)} {part_of(true)}
+            {group(false)} {group(true)}
         </table>
     }
 }

@@ -15,7 +15,7 @@ use crate::router::{Page, Router};
 use crate::state::ZnodeSearch;
 use crate::text;
 
-/// After as many matches the search pauses.
+/// The search pauses after this many matches.
 const PAGE_SIZE: usize = 100;
 
 const TERMS: [(&str, &str); 13] = [

@@ -6,7 +6,7 @@ use zooscope_protocol::{Session, SessionId, SessionSource, SourceKind, View, Zno
 
 use crate::components::{
     CopyButton, Icon, dynamic, elapsed, empty_state, error_state, evict_button, figure, footnote, icon,
-    keyed_rows, latest, level_mark, loading_state, path_text, release_position, section, session_expiry,
+    keyed_rows, latest, level_mark, loading_state, path_text, release_membership, section, session_expiry,
     show_more, text_of,
 };
 use crate::format::{Level, format_duration, format_number, identity_name, or_unknown};
@@ -19,11 +19,11 @@ const INITIAL_ZNODES: usize = 20;
 
 pub(crate) fn session_page(id: String) -> AnyView {
     let router = expect_context::<Router>();
-    let Ok(wanted) = id.parse::<SessionId>() else {
+    let Ok(session_id) = id.parse::<SessionId>() else {
         return view! { <section class="page">{error_state("Session not found", text::NO_ID_BODY)}</section> }
             .into_any();
     };
-    let view = use_view(move || View::Session { session: wanted });
+    let view = use_view(move || View::Session { session: session_id });
     let detail = view.select(SessionDetail::clone);
     let session = Memo::new(move |_| detail.read().session.as_deref().cloned());
     let holds = Memo::new(move |_| detail.read().holds.clone());
@@ -36,8 +36,8 @@ pub(crate) fn session_page(id: String) -> AnyView {
         (true, false) => empty_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY),
         (true, true) => view! {
             {session_figures(session)}
-            {lock_positions("Held locks", "No locks held.", holds, Some(wanted))}
-            {lock_positions("Waiting for", "Not waiting for any lock.", waits, None)}
+            {membership_section("Held locks", "No locks held.", holds, Some(session_id))}
+            {membership_section("Waiting for", "Not waiting for any lock.", waits, None)}
             {ephemerals(own_znodes, session)}
         }
         .into_any(),
@@ -60,7 +60,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
         let route = router.route().filter(|route| route.page != Page::Waits)?;
         let has_waits =
             session.read().as_ref().is_some_and(|session| session.behind > 0 || !session.waits.is_empty());
-        let href = route.link(Page::Waits).with("session", &wanted.to_string()).href();
+        let href = route.link(Page::Waits).with("session", &session_id.to_string()).href();
         has_waits.then(|| view! { <a class="button small" href=href>{icon(Icon::WAITS)} "Show in Waits"</a> })
     };
     let (title, label, value) = (id.clone(), id.clone(), id.clone());
@@ -99,7 +99,7 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
 }
 
 /// The locks that the session holds (if `holder` is set) or waits for.
-fn lock_positions(
+fn membership_section(
     title: &'static str,
     empty_text: &'static str,
     memberships: Memo<Vec<LockMembership>>,
@@ -128,7 +128,7 @@ fn lock_positions(
             (holding && count > 0)
                 .then(|| view! { <span class="num tail">{text::clients_wait(count)}</span> })
         };
-        let button = holding.then(|| release_position(membership));
+        let button = holding.then(|| release_membership(membership));
         view! {
             <li class="line" data-row="" tabindex="0" data-testid=if holding { "session-holds" } else { "session-waits" } data-path=lock.clone()>
                 <span class=if holding { "marker holds" } else { "marker waits" } aria-hidden="true"></span>

@@ -9,7 +9,9 @@ use zooscope_protocol::auth::SignInError;
 
 use crate::api::ApiError;
 use crate::browser::set_focus;
-use crate::components::{Icon, Submission, dynamic, error_message, reset_password_field, sized, skeleton};
+use crate::components::{
+    Icon, Submission, dynamic, error_message, reset_password_field, sized_icon, skeleton,
+};
 use crate::router::{encode, parse_sign_in_error, return_url};
 use crate::state::theme;
 use crate::{api, text};
@@ -27,7 +29,7 @@ pub(crate) fn SignIn() -> impl IntoView {
             if api::session().await.is_ok() {
                 if sign_in_error().is_none() { leave_sign_in_page() } else { already_signed_in.set(true) }
             } else {
-                method.set(Some(api::login_offer().await));
+                method.set(Some(api::login_method().await));
             }
         });
     };
@@ -54,7 +56,7 @@ pub(crate) fn SignIn() -> impl IntoView {
     view! {
         <main class="sign-in-page" data-testid="sign-in">
             <div class="sign-in-card">
-                <h1 class="sign-in-brand">{sized(Icon::LOGO, "28")} "Zooscope"</h1>
+                <h1 class="sign-in-brand">{sized_icon(Icon::LOGO, "28")} "Zooscope"</h1>
                 {sign_in_error().map(|reason| view! { <div role="alert" data-testid="sign-in-why">{error_message(text::sign_in_error(reason))}</div> })}
                 {dynamic(content)}
             </div>

@@ -40,7 +40,6 @@ pub(crate) enum TreeDialog {
     Menu(String),
     /// A new znode in the directory at a path.
     Create(String),
-    /// The export of a subtree.
     Export(ZnodePath),
 }
 

@@ -19,12 +19,12 @@ const MAX_RESULTS: usize = 10_000;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BulkReview {
     pub(crate) cluster: String,
-    pub(crate) queue: ZnodePath,
+    pub(crate) subject: ZnodePath,
     pub(crate) request: BulkRequest,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum BulkSheet {
+pub(crate) enum BulkDialog {
     Review(Box<BulkReview>),
     /// The digest of its plan identifies the job.
     Job(String),
@@ -42,7 +42,7 @@ pub(crate) struct BulkJob {
 
 #[derive(Clone, Copy)]
 pub(crate) struct BulkJobs {
-    pub(crate) open: RwSignal<Option<BulkSheet>>,
+    pub(crate) open: RwSignal<Option<BulkDialog>>,
     jobs: RwSignal<Vec<BulkJob>>,
     toasts: Toasts,
 }
@@ -53,11 +53,11 @@ impl BulkJobs {
     }
 
     pub(crate) fn review(self, review: BulkReview) {
-        self.open.set(Some(BulkSheet::Review(Box::new(review))));
+        self.open.set(Some(BulkDialog::Review(Box::new(review))));
     }
 
     pub(crate) fn track(self, cluster: String, progress: BulkProgress) {
-        self.open.set(Some(BulkSheet::Job(progress.digest.clone())));
+        self.open.set(Some(BulkDialog::Job(progress.digest.clone())));
         self.add(cluster, progress);
     }
 
@@ -65,7 +65,7 @@ impl BulkJobs {
     pub(crate) fn resume(self, cluster: String) {
         spawn_local(async move {
             // Ignore errors: the connection indicator shows that the console is unreachable.
-            for progress in api::list_bulks(&cluster).await.unwrap_or_default() {
+            for progress in api::bulk_jobs(&cluster).await.unwrap_or_default() {
                 let digest = progress.digest.clone();
                 if progress.is_finished() || untrack(|| self.job(&digest)).is_some() {
                     continue;
@@ -102,7 +102,7 @@ impl BulkJobs {
     pub(crate) fn close(self) {
         let dialog = self.open.get_untracked();
         self.open.set(None);
-        if let Some(BulkSheet::Job(digest)) = dialog
+        if let Some(BulkDialog::Job(digest)) = dialog
             && let Some(job) = untrack(|| self.job(&digest))
             && !job.progress.is_finished()
             && job.connection_error.is_none()
@@ -163,7 +163,7 @@ impl BulkJobs {
             };
             match wait {
                 Some(wait) => set_timeout(move || self.poll(cluster, digest, after), wait),
-                None if self.open.get_untracked() == Some(BulkSheet::Job(digest.clone())) => {}
+                None if self.open.get_untracked() == Some(BulkDialog::Job(digest.clone())) => {}
                 None => self.notify(&digest),
             }
         });
@@ -181,7 +181,7 @@ impl BulkJobs {
             true => Level::Warn,
         };
         let dialog_digest = digest.to_owned();
-        let show = Callback::new(move |()| self.open.set(Some(BulkSheet::Job(dialog_digest.clone()))));
+        let show = Callback::new(move |()| self.open.set(Some(BulkDialog::Job(dialog_digest.clone()))));
         let message = job.connection_error.clone().unwrap_or_else(|| text::bulk_toast(progress));
         let toast = self.toasts.show(level, message, Some(("Show", show)));
         self.update_job(digest, |job| job.toast = Some(toast));

@@ -47,7 +47,7 @@ pub(crate) struct History {
     /// The grouping of the map's rows.
     pub(crate) by: Memo<ContentionBy>,
     pub(crate) map: RwSignal<Option<ContentionMap>>,
-    /// Those in the range of the map.
+    /// The incidents in the range of the map.
     pub(crate) incidents: RwSignal<Vec<Incident>>,
     /// Why there is no map.
     pub(crate) error: RwSignal<Option<String>>,

@@ -267,7 +267,7 @@ fn is_input_problem(code: RefusalCode) -> bool {
     )
 }
 
-pub(crate) fn member_identity(member: &Member) -> ExpectedZnode {
+pub(crate) fn expected_member(member: &Member) -> ExpectedZnode {
     ExpectedZnode {
         path: member.path.clone(),
         czxid: member.czxid,
@@ -278,7 +278,7 @@ pub(crate) fn member_identity(member: &Member) -> ExpectedZnode {
     }
 }
 
-pub(crate) fn node_identity(node: &Node) -> ExpectedZnode {
+pub(crate) fn expected_node(node: &Node) -> ExpectedZnode {
     ExpectedZnode {
         path: node.path.clone(),
         czxid: node.stat.czxid,
@@ -289,7 +289,7 @@ pub(crate) fn node_identity(node: &Node) -> ExpectedZnode {
     }
 }
 
-pub(crate) fn item_identity(item: &Item) -> ExpectedZnode {
+pub(crate) fn expected_item(item: &Item) -> ExpectedZnode {
     ExpectedZnode {
         path: item.path.clone(),
         czxid: item.czxid,

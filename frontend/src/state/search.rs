@@ -17,7 +17,7 @@ const BUSY_DELAY: Duration = Duration::from_millis(300);
 pub(crate) struct ZnodeSearch {
     /// The cluster and the text.
     query: Memo<(String, String)>,
-    /// After as many matches the search pauses.
+    /// The search pauses after this many matches.
     limit: usize,
     /// All pages so far as one.
     pub(crate) found: RwSignal<SearchPage>,
@@ -27,20 +27,20 @@ pub(crate) struct ZnodeSearch {
     /// Whether the data of large znodes is searched completely.
     pub(crate) all_data: RwSignal<bool>,
     pub(crate) error: RwSignal<Option<String>>,
-    /// Tells which responses are outdated.
+    /// Counts the searches, to detect outdated responses.
     run: StoredValue<u32>,
 }
 
 /// The remaining budget before the search pauses.
 #[derive(Clone, Copy)]
-struct Allowance {
+struct Budget {
     matches: usize,
     /// Large znodes to read, and their bytes.
     znodes: u64,
     bytes: u64,
 }
 
-impl Allowance {
+impl Budget {
     fn new(matches: usize) -> Self {
         Self { matches, znodes: 10_000, bytes: 256 * 1024 * 1024 }
     }
@@ -72,7 +72,7 @@ impl ZnodeSearch {
             let is_empty = search.query.with(|(_, text)| text.trim().is_empty());
             search.all_data.set(false);
             search.reset(!is_empty);
-            let start = move || search.load(search.run.get_value(), None, Allowance::new(limit));
+            let start = move || search.load(search.run.get_value(), None, Budget::new(limit));
             if !is_empty {
                 scoped_timeout(start, TYPING_DELAY);
             }
@@ -92,7 +92,7 @@ impl ZnodeSearch {
     pub(crate) fn toggle_all_data(self) {
         self.all_data.update(|all_data| *all_data = !*all_data);
         self.reset(true);
-        self.load(self.run.get_value(), None, Allowance::new(self.limit));
+        self.load(self.run.get_value(), None, Budget::new(self.limit));
     }
 
     /// Continues after a pause.
@@ -102,22 +102,22 @@ impl ZnodeSearch {
         }
         self.is_running.set(true);
         let next = self.found.with_untracked(|found| found.next.clone());
-        self.load(self.run.get_value(), next, Allowance::new(self.limit));
+        self.load(self.run.get_value(), next, Budget::new(self.limit));
     }
 
-    fn load(self, run: u32, after: Option<ZnodePath>, allowance: Allowance) {
+    fn load(self, run: u32, after: Option<ZnodePath>, budget: Budget) {
         let is_current = move || self.run.try_get_value() == Some(run);
         let Some((cluster, text)) = self.query.try_get_untracked().filter(|_| is_current()) else { return };
         let all_data = self.all_data.get_untracked();
         spawn_local(async move {
-            let response = api::search(&cluster, &text, all_data, after.as_ref(), allowance.matches).await;
+            let response = api::search(&cluster, &text, all_data, after.as_ref(), budget.matches).await;
             if !is_current() {
                 return;
             }
             match response {
                 Ok(page) => {
                     let next = page.next.clone();
-                    let left = allowance.after(&page);
+                    let left = budget.after(&page);
                     self.found.update(|found| append(found, page));
                     self.is_running.set(next.is_some() && left.is_some());
                     match (next, left) {
@@ -126,7 +126,7 @@ impl ZnodeSearch {
                     }
                 }
                 Err(error) if error.code() == Some(RefusalCode::Busy) => {
-                    set_timeout(move || self.load(run, after, allowance), BUSY_DELAY);
+                    set_timeout(move || self.load(run, after, budget), BUSY_DELAY);
                 }
                 Err(error) => {
                     self.is_running.set(false);

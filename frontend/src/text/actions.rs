@@ -51,7 +51,7 @@ pub fn is_destructive(name: &str) -> bool {
     matches!(name, "release" | "evict" | "cure" | "delete" | "delete_tree" | "batch")
 }
 
-// Plans with several znodes.
+// Asking a holder to release.
 pub const WAITING_FOR_HOLDER: &str =
     "The holder has been asked. Waiting up to ten seconds for it to release the lock.";
 pub const STILL_HOLDS: &str =

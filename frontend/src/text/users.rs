@@ -87,14 +87,14 @@ pub fn environment_hint(environment: &Environment) -> String {
 
 pub fn decision(request: &ApprovalBody) -> Option<String> {
     let by = request.decided_by.as_deref()?;
-    let did = if request.state == ApprovalState::Rejected { "rejected" } else { "approved" };
+    let verb = if request.state == ApprovalState::Rejected { "rejected" } else { "approved" };
     Some(match &request.decided_why {
-        Some(reason) => format!("{by} {did} it: {reason}"),
-        None => format!("{by} {did} it."),
+        Some(reason) => format!("{by} {verb} it: {reason}"),
+        None => format!("{by} {verb} it."),
     })
 }
 
 pub fn decided_toast(request: &ApprovalBody) -> String {
-    let did = if request.state == ApprovalState::Rejected { "Rejected" } else { "Approved" };
-    format!("{did} the request of {}", request.requested_by)
+    let verb = if request.state == ApprovalState::Rejected { "Rejected" } else { "Approved" };
+    format!("{verb} the request of {}", request.requested_by)
 }

@@ -212,8 +212,8 @@ pub fn trial_members(members: u32, others: u32) -> String {
     }
 }
 
-pub fn name_taken(name: &str, kept: bool) -> String {
-    if kept {
+pub fn name_taken(name: &str, is_saved: bool) -> String {
+    if is_saved {
         format!("A recipe named {name} already exists. Edit it or choose another name.")
     } else {
         format!("The configuration already has a recipe named {name}. Choose another name.")
@@ -221,12 +221,12 @@ pub fn name_taken(name: &str, kept: bool) -> String {
 }
 
 pub fn protected_matches(count: u32) -> String {
-    let places = many(
+    let matches = many(
         u64::from(count),
         "match belongs to another system and is",
         "matches belong to other systems and are",
     );
-    format!("{places} protected. Saving this recipe enables actions there.")
+    format!("{matches} protected. Saving this recipe enables actions there.")
 }
 
 #[cfg(test)]

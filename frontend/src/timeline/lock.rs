@@ -32,7 +32,6 @@ pub struct WorstHold {
 /// The lock at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockMoment {
-    /// The names of the holders.
     pub holders: Vec<String>,
     /// The longest time that one of them has had the lock.
     pub held_ms: u64,
@@ -79,12 +78,12 @@ fn lane(timeline: &LockTimeline, client: String, contenders: &[&RecordedContende
     for contender in contenders {
         let (joined, end) = wait(contender, now);
         let threshold = timeline.long_wait_ms.and_then(|millis| i64::try_from(millis).ok());
-        let is_long_from = threshold.map_or(end, |threshold| Timestamp(joined.0.saturating_add(threshold)));
+        let long_since = threshold.map_or(end, |threshold| Timestamp(joined.0.saturating_add(threshold)));
         if joined < end {
-            lane.waits.extend(without_gaps((joined, end.min(is_long_from)), &timeline.gaps));
+            lane.waits.extend(without_gaps((joined, end.min(long_since)), &timeline.gaps));
         }
-        if is_long_from < end {
-            lane.long_waits.extend(without_gaps((is_long_from, end), &timeline.gaps));
+        if long_since < end {
+            lane.long_waits.extend(without_gaps((long_since, end), &timeline.gaps));
         }
         let holds = hold(contender, now).into_iter();
         lane.holds.extend(holds.flat_map(|hold| without_gaps(hold, &timeline.gaps)));
@@ -255,9 +254,9 @@ mod tests {
         let worst = worst_hold(&timeline(), NOW).unwrap();
         assert_eq!((worst.client.as_str(), worst.waiters), ("ann", 2));
         assert_eq!((worst.span, worst.is_over), (span(100, 700), true));
-        let calm =
+        let uncontended =
             LockTimeline { contenders: vec![contender("ann", 100, Some(100), Some(700))], ..timeline() };
-        assert_eq!(worst_hold(&calm, NOW), None);
+        assert_eq!(worst_hold(&uncontended, NOW), None);
     }
 
     #[test]
@@ -273,7 +272,7 @@ mod tests {
         assert_eq!(busiest_moment(&timeline(), NOW), Some(Timestamp(500)));
         let later = LockTimeline { from: Timestamp(750), ..timeline() };
         assert_eq!(busiest_moment(&later, NOW), Some(Timestamp(775)));
-        let calm = LockTimeline { from: Timestamp(900), ..timeline() };
-        assert_eq!(busiest_moment(&calm, NOW), None);
+        let uncontended = LockTimeline { from: Timestamp(900), ..timeline() };
+        assert_eq!(busiest_moment(&uncontended, NOW), None);
     }
 }

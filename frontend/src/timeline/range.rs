@@ -13,7 +13,7 @@ const MIN_SPAN_MS: i64 = 2_000;
 const MAX_SPAN_MS: i64 = 31 * DAY_MS;
 const MINUTE_MS: i64 = 60_000;
 const LONGEST_INTERVAL_MS: i64 = 7 * DAY_MS;
-/// Distances between the labels of an axis.
+/// Intervals between the labels of an axis.
 const INTERVALS_MS: [i64; 15] = [
     1_000,
     5_000,

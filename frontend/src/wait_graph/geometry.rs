@@ -61,7 +61,7 @@ impl PanZoom {
 
     pub const IDENTITY: Self = Self { x: 0.0, y: 0.0, scale: 1.0 };
 
-    /// Shows the whole diagram in `window`, at a scale between `least` and 1.
+    /// Shows the whole diagram in `window`, at a scale between `min_scale` and 1.
     pub fn fit(diagram: (f64, f64), window: (f64, f64), min_scale: f64) -> Self {
         let scale = (window.0 / diagram.0).min(window.1 / diagram.1);
         let scale = if scale.is_finite() { scale.clamp(min_scale, 1.0) } else { 1.0 };
@@ -72,7 +72,7 @@ impl PanZoom {
         Self { x: self.x + distance.0, y: self.y + distance.1, ..self }
     }
 
-    /// Keeps the point `at` of the window in place.
+    /// Keeps `point` of the window in place.
     pub fn zoomed(self, factor: f64, point: (f64, f64)) -> Self {
         let scale = (self.scale * factor).clamp(Self::SCALE_RANGE.0, Self::SCALE_RANGE.1);
         let ratio = scale / self.scale;
@@ -97,7 +97,7 @@ impl PanZoom {
     }
 }
 
-/// Removes the middle of a name with more than `most` characters.
+/// Removes the middle of a name with more than `max_length` characters.
 pub fn truncate_middle(name: &str, max_length: usize) -> String {
     let count = name.chars().count();
     if count <= max_length {

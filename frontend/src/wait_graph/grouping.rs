@@ -112,10 +112,10 @@ impl<'a> Grouping<'a> {
                 groups.entry((blockers, first.lock.as_str())).or_default().push(node.session);
             }
         }
-        for ((blockers, lock), mut crowd) in groups {
-            crowd.sort_by_key(|session| (self.waits[session][0].since, *session));
+        for ((blockers, lock), mut waiters) in groups {
+            waiters.sort_by_key(|session| (self.waits[session][0].since, *session));
             if let Some(first) = blockers.first() {
-                self.add_group(&crowd, &Node::Group(*first, lock.to_owned()));
+                self.add_group(&waiters, &Node::Group(*first, lock.to_owned()));
             }
         }
     }
@@ -140,17 +140,17 @@ mod tests {
         graph_of_edges(&edges)
     }
 
-    fn drawn(diagram: &Diagram) -> Vec<i64> {
+    fn visible_sessions(diagram: &Diagram) -> Vec<i64> {
         diagram.nodes.iter().filter_map(|key| key.session().map(|session| session.0)).collect()
     }
 
     #[test]
     fn long_chain_is_grouped() {
         let diagram = build_diagram(&chain(20), &BTreeSet::new(), None);
-        assert_eq!(drawn(&diagram), [0, 1, 2, 3]);
+        assert_eq!(visible_sessions(&diagram), [0, 1, 2, 3]);
         let key = Node::Group(SessionId(0), "/locks/a".to_owned());
         assert_eq!(diagram.groups[&key].len(), 17);
-        let last = diagram.edges.iter().find(|members| members.to == key).unwrap();
+        let last = diagram.edges.iter().find(|edge| edge.to == key).unwrap();
         assert_eq!(last.from, Node::Session(SessionId(3)));
     }
 
@@ -171,7 +171,7 @@ mod tests {
         let mut edges: Vec<_> = (1..=10).map(|at| (at, at - 1, "a")).collect();
         edges.push((50, 5, "b"));
         let diagram = build_diagram(&graph_of_edges(&edges), &BTreeSet::new(), None);
-        assert!(drawn(&diagram).contains(&5));
+        assert!(visible_sessions(&diagram).contains(&5));
         assert!(diagram.groups.keys().any(|key| *key == Node::Group(SessionId(5), "/locks/a".to_owned())));
     }
 
@@ -179,7 +179,7 @@ mod tests {
     fn many_waiters_are_grouped() {
         let edges: Vec<_> = (1..=30).map(|at| (at, 0, "a")).collect();
         let diagram = build_diagram(&graph_of_edges(&edges), &BTreeSet::new(), None);
-        assert_eq!(drawn(&diagram), [0, 1, 2, 3]);
+        assert_eq!(visible_sessions(&diagram), [0, 1, 2, 3]);
         assert_eq!(diagram.edges.len(), 4);
     }
 

@@ -7,8 +7,8 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Lock, Member, Plan, PlanMessage};
 
 use crate::components::{
-    CopyButton, Icon, age, dynamic, elapsed, excluded_znodes, icon, identity_table, latest, level_mark,
-    prose, sentences, sheet_part, steps_and_checks, warning_list, znode_table,
+    CopyButton, Icon, age, dialog_section, dynamic, elapsed, excluded_znodes, icon, identity_table, latest,
+    level_mark, prose, sentences, steps_and_checks, warning_list, znode_table,
 };
 use crate::format::{Level, escape_invisible, member_name};
 use crate::state::{Review, Stage, ViewHandle};
@@ -78,7 +78,7 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
     };
     let created = seen.created;
     // The lock knows when its first holder acquired it. The znode only tells when it started to wait.
-    let began = move || {
+    let held_since = move || {
         let members = members.read();
         let is_first = members.holders.first().is_some_and(|holder| holder.czxid == czxid);
         let tenure = members.lock.as_ref().filter(|_| is_first).and_then(|lock| lock.held_since);
@@ -92,7 +92,7 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
     };
     let label = move || if gone.get() { "Held before" } else { "Holds now" };
     let held_for = move || {
-        (!gone.get()).then(|| view! { <span class="plan-time soft">"held for " {elapsed(began)}</span> })
+        (!gone.get()).then(|| view! { <span class="plan-time soft">"held for " {elapsed(held_since)}</span> })
     };
     view! {
         <li data-testid="plan-holder">
@@ -158,7 +158,7 @@ pub(crate) fn holds_now(target: ViewHandle, released: &ExpectedZnode) -> Option<
     Some(text::holds_now(&names))
 }
 
-/// They open automatically when the plan has changed.
+/// The technical details open automatically when the plan has changed.
 pub(crate) fn details(
     stage: RwSignal<Stage>,
     review: StoredValue<Review>,
@@ -185,7 +185,7 @@ pub(crate) fn details(
             other => other.plan().and_then(|plan| review.current_identity(&plan.plan).cloned()),
         });
         let seen = review.seen.as_ref()?;
-        Some(sheet_part("Target", identity_table(seen, now.as_ref(), "When opened")))
+        Some(dialog_section("Target", identity_table(seen, now.as_ref(), "When opened")))
     };
     // Redraw only if these change, so that a long list keeps its scroll position.
     let others = Memo::new(move |_| {
@@ -200,14 +200,15 @@ pub(crate) fn details(
         let (old, now) = others.get()?;
         let title = if has_no_target { "Target" } else { "Other znodes" };
         (!old.is_empty() || now.as_ref().is_some_and(|now| !now.is_empty()))
-            .then(|| sheet_part(title, znode_table(&old, now.as_deref())))
+            .then(|| dialog_section(title, znode_table(&old, now.as_deref())))
     };
     let rest = move || {
         let plan = plan.read();
         let plan = &plan.as_ref()?.plan;
         let effects: Vec<PlanMessage> =
             plan.effects.iter().filter(|effect| is_detail(effect)).cloned().collect();
-        let effects = (!effects.is_empty()).then(|| sheet_part("Effects", sentences(&effects, "effects")));
+        let effects =
+            (!effects.is_empty()).then(|| dialog_section("Effects", sentences(&effects, "effects")));
         Some(view! { {effects} {steps_and_checks(plan)} })
     };
     let count = move || {

@@ -8,7 +8,7 @@ use zooscope_protocol::{Action, Content, View};
 
 use crate::browser::{scoped_interval, throttled};
 use crate::components::change_count;
-use crate::state::{ClusterState, Review, Stage, ViewHandle, member_identity, use_cluster_view};
+use crate::state::{ClusterState, Review, Stage, ViewHandle, expected_member, use_cluster_view};
 
 /// Plans expire after two minutes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
@@ -95,6 +95,6 @@ fn is_target_gone(target: ViewHandle, review: &Review) -> bool {
 pub(crate) fn successor(target: ViewHandle, review: Review) -> Option<Review> {
     let holders = untrack(|| target.read(|detail: &LockDetail| detail.holders.clone()))?;
     let ([holder], Action::Release(_)) = (holders.as_slice(), &review.action) else { return None };
-    let seen = member_identity(holder);
+    let seen = expected_member(holder);
     Some(Review { action: Action::Release(seen.target()), seen: Some(seen), ..review })
 }

@@ -13,7 +13,7 @@ use crate::components::{
 };
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
-use crate::state::{BulkJobs, BulkReview, Reviews, node_identity, use_view};
+use crate::state::{BulkJobs, BulkReview, Reviews, expected_node, use_view};
 use crate::text;
 
 const ADMIN: u32 = 16;
@@ -68,7 +68,7 @@ struct OpenedAcl {
 
 impl OpenedAcl {
     fn of(node: &Node) -> Option<Self> {
-        Some(Self { znode: node_identity(node), version: node.stat.aversion, entries: node.acl.clone()? })
+        Some(Self { znode: expected_node(node), version: node.stat.aversion, entries: node.acl.clone()? })
     }
 }
 
@@ -165,7 +165,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         if includes_tree {
             let action = BulkAction::SetAcl { acl_version: version, acl };
             let request = BulkRequest { action, select: Selection::Tree(SelectedTree { tree: target }) };
-            let review = BulkReview { cluster: route.cluster, queue: znode.path, request };
+            let review = BulkReview { cluster: route.cluster, subject: znode.path, request };
             after_dialog_closes(move || bulk_jobs.review(review));
         } else {
             let action = Action::SetAcl(SetAcl { target, acl_version: version, acl });

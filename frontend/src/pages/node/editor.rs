@@ -16,7 +16,7 @@ use crate::components::{
 };
 use crate::format::{Draft, Level, Merge, MergeRegion};
 use crate::router::{Router, encode};
-use crate::state::{ClusterState, Permissions, Reviews, node_identity};
+use crate::state::{ClusterState, Permissions, Reviews, expected_node};
 use crate::text;
 
 #[derive(Clone, Copy)]
@@ -148,7 +148,7 @@ impl Editor {
         let (current, result) = (self.current.read_untracked(), self.result.read_untracked());
         let (Some(node), Ok(data)) = (current.as_ref(), result.as_ref()) else { return };
         self.reviewed.set(Some(data.clone()));
-        let seen = node_identity(node);
+        let seen = expected_node(node);
         let action = Action::SetData(SetData { target: seen.target(), data: Bytes(data.clone()) });
         reviews.start(node.path.clone(), action, Some(seen));
     }

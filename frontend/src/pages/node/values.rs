@@ -10,7 +10,7 @@ use crate::api::{self, ApiError};
 use crate::components::{RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, section};
 use crate::format::truncated_text;
 use crate::router::Router;
-use crate::state::node_identity;
+use crate::state::expected_node;
 use crate::text;
 
 /// More would slow down the page.
@@ -142,7 +142,7 @@ fn comparable_data(before: &ZnodeValue, after: &ZnodeValue) -> [Vec<u8>; 2] {
 
 /// Writes the value again, as a new version.
 fn restore_button(node: &Node, value: &ZnodeValue) -> impl IntoView + use<> {
-    let seen = node_identity(node);
+    let seen = expected_node(node);
     let (path, data, complete) = (node.path.clone(), value.data.clone(), value.complete);
     let znode = move || Some(path.clone());
     let disabled_reason = move || (!complete).then(|| text::INCOMPLETE_VALUE.to_owned());

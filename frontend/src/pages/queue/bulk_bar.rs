@@ -9,7 +9,7 @@ use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
 use crate::pages::queue::context::QueueContext;
 use crate::router::Router;
-use crate::state::{BulkJobs, BulkReview, BulkSheet};
+use crate::state::{BulkDialog, BulkJobs, BulkReview};
 
 pub(crate) const FILTER_KEY: &str = "has";
 
@@ -56,10 +56,10 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     let bulk_jobs = expect_context::<BulkJobs>();
     Effect::new(move |was_reviewing: Option<bool>| {
         let dialog = bulk_jobs.open.read();
-        if matches!(*dialog, Some(BulkSheet::Job(_))) && was_reviewing == Some(true) {
+        if matches!(*dialog, Some(BulkDialog::Job(_))) && was_reviewing == Some(true) {
             selection.clear();
         }
-        matches!(*dialog, Some(BulkSheet::Review(_)))
+        matches!(*dialog, Some(BulkDialog::Review(_)))
     });
     let buttons = move || {
         let button = |texts, action| bulk_button(context, texts, action);
@@ -118,7 +118,7 @@ fn bulk_button(
             Selection::Items(SelectedItems { targets: context.selection.targets() })
         };
         let request = BulkRequest { action: action.clone(), select };
-        bulk_jobs.review(BulkReview { cluster: route.cluster, queue, request });
+        bulk_jobs.review(BulkReview { cluster: route.cluster, subject: queue, request });
     };
     guarded_button(testid, label, move || context.action_disabled_reason(permission), press)
 }

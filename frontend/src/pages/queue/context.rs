@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{Item, Queue, QueueKind, Target, ZnodePath};
 
-use crate::state::{ClusterState, ViewHandle, item_identity};
+use crate::state::{ClusterState, ViewHandle, expected_item};
 
 #[derive(Clone, Copy)]
 pub(crate) struct QueueContext {
@@ -144,12 +144,12 @@ impl ItemSelection {
         self.selected.update(|selected| match from {
             Some(from) => {
                 for item in &order[from.min(to)..=from.max(to)] {
-                    selected.insert(item.name.clone(), item_identity(item).target());
+                    selected.insert(item.name.clone(), expected_item(item).target());
                 }
             }
             None => {
                 if selected.remove(name).is_none() {
-                    selected.insert(name.to_owned(), item_identity(&order[to]).target());
+                    selected.insert(name.to_owned(), expected_item(&order[to]).target());
                 }
             }
         });
@@ -163,7 +163,7 @@ impl ItemSelection {
             if order.iter().all(|item| selected.contains_key(&item.name)) {
                 selected.clear();
             } else {
-                selected.extend(order.iter().map(|item| (item.name.clone(), item_identity(item).target())));
+                selected.extend(order.iter().map(|item| (item.name.clone(), expected_item(item).target())));
             }
         });
     }

@@ -6,7 +6,7 @@ use zooscope_protocol::{Action, Item, Target, Timestamp};
 
 use crate::components::{Icon, dialog_head, icon, menu_choice, modal, name_text};
 use crate::pages::queue::context::QueueContext;
-use crate::state::{Reviews, item_identity};
+use crate::state::{Reviews, expected_item};
 use crate::text;
 
 pub(crate) fn menu_button(context: QueueContext, name: String) -> impl IntoView {
@@ -106,7 +106,7 @@ fn item_choice(
         })
     });
     let press = move || {
-        let Some(seen) = item.get_untracked().as_ref().map(item_identity) else { return };
+        let Some(seen) = item.get_untracked().as_ref().map(expected_item) else { return };
         let Some(action) = action(seen.target()) else { return };
         context.menu_item.set(None);
         reviews.start_next(context.path.get_value(), action, Some(seen));
@@ -155,7 +155,7 @@ fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl Into
 fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
     let typed = RwSignal::new(String::new());
     let time = move || parse_local_time(&typed.read());
-    let timed = move |item: &Item, missing: bool| {
+    let item_reason = move |item: &Item, missing: bool| {
         if !context.supports_delays() {
             Some("This queue does not support delays.")
         } else if item.taken_by.is_some() {
@@ -177,14 +177,14 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
                     data-testid="item-time-field"
                     bind:value=typed
                 />
-                {item_choice(context, item, time_entry, move |item| timed(item, time().is_none()), move |target| {
+                {item_choice(context, item, time_entry, move |item| item_reason(item, time().is_none()), move |target| {
                     due(target, Due::At(untrack(time)?))
                 })}
             </div>
         }
     });
     view! {
-        {item_choice(context, item, now_entry, move |item| timed(item, false), move |target| due(target, Due::Now))}
+        {item_choice(context, item, now_entry, move |item| item_reason(item, false), move |target| due(target, Due::Now))}
         {with_time}
     }
 }

@@ -7,7 +7,7 @@ use zooscope_protocol::{Action, Node, Target, View, ZnodePath};
 use super::{TreeDialog, TreeDialogs};
 use crate::browser::after_dialog_closes;
 use crate::components::{Icon, dialog_head, icon, menu_choice, modal, path_text, write_clipboard};
-use crate::state::{ClusterState, Reviews, node_identity, use_view};
+use crate::state::{ClusterState, Reviews, expected_node, use_view};
 
 pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> AnyView {
     view! {
@@ -72,7 +72,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
     };
     let review = move |action: fn(Target) -> Action| {
         move || {
-            let Some(seen) = node.read_untracked().as_ref().map(node_identity) else { return };
+            let Some(seen) = node.read_untracked().as_ref().map(expected_node) else { return };
             close();
             reviews.start_next(seen.path.clone(), action(seen.target()), Some(seen));
         }

@@ -29,7 +29,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     }
     let depth = ancestors(&key).len();
     let name = key.rsplit('/').next().filter(|name| !name.is_empty()).unwrap_or("/").to_owned();
-    let place = Memo::new(move |_| {
+    let position = Memo::new(move |_| {
         let row = tree.rows.read().rows(index.get()..index.get() + 1).pop();
         row.map(|row| (row.index + 1, row.siblings)).unwrap_or_default()
     });
@@ -73,7 +73,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         event.prevent_default();
         event.stop_propagation();
     };
-    let press_twist = move |event: web_sys::MouseEvent| {
+    let press_arrow = move |event: web_sys::MouseEvent| {
         if has_children.get_untracked() {
             event.stop_propagation();
             toggle();
@@ -89,15 +89,15 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             data-testid="tree-row"
             data-path=key
             attr:aria-level=(depth + 1).to_string()
-            aria-setsize=move || place.get().1.to_string()
-            aria-posinset=move || place.get().0.to_string()
+            aria-setsize=move || position.get().1.to_string()
+            aria-posinset=move || position.get().0.to_string()
             aria-expanded=move || has_children.get().then(|| is_open.get().to_string())
             aria-selected=move || is_chosen.get().to_string()
             on:click=move |_| choose()
             on:keydown=handle_key
         >
             <span class="indent" style:width=format!("{}px", depth * 18)></span>
-            <span class="twist" class:open=is_open aria-hidden="true" on:click=press_twist>
+            <span class="twist" class:open=is_open aria-hidden="true" on:click=press_arrow>
                 {dynamic(move || has_children.get().then(|| icon(Icon::CHEVRON)))}
             </span>
             <span class=move || format!("name mono {}", highlight()) title=path.get_value()>{name}</span>
