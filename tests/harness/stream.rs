@@ -9,7 +9,7 @@ use tokio_tungstenite::tungstenite::http::HeaderValue;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 use zooscope_protocol::codec::{self, Codec};
-use zooscope_protocol::replica::Received;
+use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::{ClientFrame, Content, Replica, ServerFrame, SubscriptionId, Timestamp, View};
 
 use crate::console::CLUSTER;
@@ -110,7 +110,7 @@ impl StreamClient {
     }
 
     /// Answers heartbeats, and subscribes again if the replica asks for it.
-    pub async fn next(&mut self) -> Received {
+    pub async fn next(&mut self) -> FrameOutcome {
         let message = self.next_message().await;
         self.decode(&message).await
     }
@@ -133,7 +133,7 @@ impl StreamClient {
         }
     }
 
-    pub async fn decode(&mut self, message: &codec::Message) -> Received {
+    pub async fn decode(&mut self, message: &codec::Message) -> FrameOutcome {
         let frame: ServerFrame = self.codec.decode(message).expect("a frame of the stream");
         match &frame {
             ServerFrame::Snapshot { .. } => self.counts.snapshots += 1,
@@ -142,10 +142,10 @@ impl StreamClient {
         }
         let received = self.replica.receive(frame);
         match &received {
-            Received::Other(ServerFrame::Heartbeat { at, .. }) => {
+            FrameOutcome::Other(ServerFrame::Heartbeat { at, .. }) => {
                 self.send(&ClientFrame::Pong { at: *at }).await;
             }
-            Received::Resubscribe(frame) => self.send(&frame.clone()).await,
+            FrameOutcome::Resubscribe(frame) => self.send(&frame.clone()).await,
             _ => {}
         }
         received

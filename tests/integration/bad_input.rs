@@ -10,7 +10,7 @@ use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
 use zooscope_protocol::codec::Codec;
-use zooscope_protocol::replica::Received;
+use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::{ClientFrame, RefusalCode, ServerFrame, View, ZnodePath};
 
 static FIXTURE: SharedFixture = SharedFixture::new();
@@ -187,7 +187,7 @@ async fn invalid_frame_keeps_stream_open() {
 
 async fn expect_refusal(stream: &mut StreamClient, expected: RefusalCode) {
     loop {
-        if let Received::Other(ServerFrame::Refused { code, .. }) = stream.next().await {
+        if let FrameOutcome::Other(ServerFrame::Refused { code, .. }) = stream.next().await {
             assert_eq!(code, expected);
             return;
         }

@@ -13,7 +13,7 @@ use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 use web_sys::{Event, MessageEvent, WebSocket};
 use zooscope_protocol::frame::ClusterHeartbeat;
-use zooscope_protocol::replica::Received;
+use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::view::{
     ChildList, FindingList, Journal, LockDetail, LockList, Overview, QueueDetail, QueueList, SessionDetail,
     SessionList, WaitGraph,
@@ -242,19 +242,19 @@ impl Stream {
         self.set_state(ConnectionState::Open);
         let received = self.inner.with_value(|inner| inner.replica.borrow_mut().receive(frame));
         match received {
-            Received::Changed(id) => self.mark_changed(id),
-            Received::Resubscribe(frame) => {
+            FrameOutcome::Changed(id) => self.mark_changed(id),
+            FrameOutcome::Resubscribe(frame) => {
                 if let ClientFrame::Subscribe { id, .. } = &frame {
                     self.mark_changed(*id);
                 }
                 self.send(&frame);
             }
-            Received::Other(ServerFrame::Hello { version, at, clusters, read_only }) => {
+            FrameOutcome::Other(ServerFrame::Hello { version, at, clusters, read_only }) => {
                 self.clock.synchronize(at);
                 let server = Some(ServerInfo { version, clusters, read_only });
                 self.server.maybe_update(|current| std::mem::replace(current, server.clone()) != server);
             }
-            Received::Other(ServerFrame::Heartbeat { at, clusters, notice }) => {
+            FrameOutcome::Other(ServerFrame::Heartbeat { at, clusters, notice }) => {
                 // Only a heartbeat proves that the connection works.
                 self.inner.with_value(|inner| inner.failed_attempts.set(0));
                 self.send(&ClientFrame::Pong { at });
@@ -262,16 +262,16 @@ impl Stream {
                 self.heartbeats.set((clusters, browser_time_ms()));
                 self.permissions_version.maybe_update(|current| std::mem::replace(current, notice) != notice);
             }
-            Received::Other(ServerFrame::Refused { id: Some(id), detail, .. }) => {
+            FrameOutcome::Other(ServerFrame::Refused { id: Some(id), detail, .. }) => {
                 if let Some(signals) = self.signals(id) {
                     signals.refusal.set(Some(detail));
                 }
             }
             // After `Bye` the server closes the socket, which starts a reconnect.
-            Received::Other(ServerFrame::Bye { .. } | ServerFrame::Refused { id: None, .. }) => {}
+            FrameOutcome::Other(ServerFrame::Bye { .. } | ServerFrame::Refused { id: None, .. }) => {}
             // The replica handles frames with content.
-            Received::Other(ServerFrame::Snapshot { .. } | ServerFrame::Delta { .. }) => {}
-            Received::Ignored => {}
+            FrameOutcome::Other(ServerFrame::Snapshot { .. } | ServerFrame::Delta { .. }) => {}
+            FrameOutcome::Ignored => {}
         }
     }
 

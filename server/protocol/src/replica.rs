@@ -23,7 +23,7 @@ struct Subscription {
 
 /// The result of processing a frame.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Received {
+pub enum FrameOutcome {
     /// The content of a subscription has changed.
     Changed(SubscriptionId),
     /// A frame was missed. Send this one to subscribe again.
@@ -80,20 +80,20 @@ impl Replica {
         self.subscriptions.get(&id)?.current.as_ref().map(|(revision, _)| *revision)
     }
 
-    pub fn receive(&mut self, frame: ServerFrame) -> Received {
+    pub fn receive(&mut self, frame: ServerFrame) -> FrameOutcome {
         match frame {
             ServerFrame::Snapshot { id, revision, content } => match self.subscriptions.get_mut(&id) {
                 Some(subscription) => {
                     subscription.current = Some((revision, content));
-                    Received::Changed(id)
+                    FrameOutcome::Changed(id)
                 }
-                None => Received::Ignored,
+                None => FrameOutcome::Ignored,
             },
             ServerFrame::Delta { id, from, to, delta } => match self.subscriptions.get_mut(&id) {
                 Some(subscription) => subscription.apply(id, from, to, delta),
-                None => Received::Ignored,
+                None => FrameOutcome::Ignored,
             },
-            other => Received::Other(other),
+            other => FrameOutcome::Other(other),
         }
     }
 }
@@ -109,16 +109,16 @@ impl Subscription {
         from: RevisionId,
         to: RevisionId,
         delta: crate::Delta,
-    ) -> Received {
+    ) -> FrameOutcome {
         if let Some((revision, content)) = &mut self.current
             && *revision == from
             && content.apply(delta).is_ok()
         {
             *revision = to;
-            return Received::Changed(id);
+            return FrameOutcome::Changed(id);
         }
         self.current = None;
-        Received::Resubscribe(self.subscribe_frame(id))
+        FrameOutcome::Resubscribe(self.subscribe_frame(id))
     }
 }
 
@@ -145,17 +145,17 @@ mod tests {
         let at = RevisionId;
         assert_eq!(
             replica.receive(ServerFrame::Snapshot { id, revision: at(4), content: list(1) }),
-            Received::Changed(id)
+            FrameOutcome::Changed(id)
         );
         let next = ServerFrame::Delta { id, from: at(4), to: at(9), delta: delta(2) };
-        assert_eq!(replica.receive(next), Received::Changed(id));
+        assert_eq!(replica.receive(next), FrameOutcome::Changed(id));
         assert_eq!(replica.content(id), Some(&list(2)));
         let after_a_gap = ServerFrame::Delta { id, from: at(10), to: at(11), delta: delta(3) };
-        assert_eq!(replica.receive(after_a_gap), Received::Resubscribe(subscribe.clone()));
+        assert_eq!(replica.receive(after_a_gap), FrameOutcome::Resubscribe(subscribe.clone()));
         assert_eq!(replica.content(id), None);
         assert_eq!(replica.subscribe_frames(), vec![subscribe]);
         replica.unsubscribe(id);
         let late = ServerFrame::Snapshot { id, revision: at(12), content: list(9) };
-        assert_eq!(replica.receive(late), Received::Ignored);
+        assert_eq!(replica.receive(late), FrameOutcome::Ignored);
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use zookeeper_client::Client;
 use zooscope_protocol::codec::{Codec, Message};
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::replica::Received;
+use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::{Content, Replica, ServerFrame, View};
 
 use super::Quantiles;
@@ -77,7 +77,7 @@ pub async fn measure(
                 let mut last = Instant::now();
                 loop {
                     tokio::select! {
-                        received = stream.next() => if !matches!(received, Received::Changed(_)) { continue },
+                        received = stream.next() => if !matches!(received, FrameOutcome::Changed(_)) { continue },
                         _ = stopped.changed() => return (shown, last),
                     }
                     let Some(Content::Locks(list)) = stream.content(id) else { continue };
@@ -193,7 +193,7 @@ async fn collect_frames(
     for frame in received_frames {
         let frame: ServerFrame = Codec::Postcard.decode(&Message::Binary(frame.to_vec())).expect("a frame");
         let received = replica.receive(frame);
-        assert!(matches!(received, Received::Changed(_)), "no frame is missing: {received:?}");
+        assert!(matches!(received, FrameOutcome::Changed(_)), "no frame is missing: {received:?}");
     }
     let shown = match replica.content(id) {
         Some(Content::Locks(list)) => holders(list),

@@ -97,7 +97,7 @@ fn children_view(directory: usize) -> View {
 
 async fn next_changed_screen(stream: &mut StreamClient, views: &[SubscriptionId]) -> usize {
     loop {
-        if let zooscope_protocol::replica::Received::Changed(id) = stream.next().await
+        if let zooscope_protocol::replica::FrameOutcome::Changed(id) = stream.next().await
             && let Some(index) = views.iter().position(|view| *view == id)
         {
             return index;
