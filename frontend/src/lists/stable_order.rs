@@ -73,6 +73,12 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
     }
 }
 
+impl<K, S> AsRef<[K]> for StableOrder<K, S> {
+    fn as_ref(&self) -> &[K] {
+        &self.keys
+    }
+}
+
 /// Existing rows keep their position; new rows are added at the end.
 pub fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     if old_keys == new_keys {

@@ -10,12 +10,12 @@ use zooscope_protocol::api::{AuditEntry, AuditPage};
 use crate::api::ApiError;
 use crate::browser::scoped_interval;
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, error_state, icon, local_and_utc,
-    local_seconds, path_text, segmented_control, skeleton, slice_rows, virtual_rows,
+    FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc, local_seconds,
+    path_text, segmented_control, skeleton,
 };
 use crate::format::escape_invisible;
 use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
-use crate::pages::list::{Column, cells, column_titles, row_attributes, split_page};
+use crate::pages::list::{Column, cells, column_titles, grid, row_attributes, split_page};
 use crate::router::{Page, Router, encode};
 use crate::state::Stream;
 use crate::{api, text};
@@ -151,7 +151,6 @@ pub(crate) fn Audit() -> impl IntoView {
     let server = expect_context::<Stream>().server.get_untracked();
     let has_several_clusters = server.is_some_and(|server| server.clusters.len() > 1);
     let class = if has_several_clusters { "t-audit several" } else { "t-audit" };
-    let kind = ListKind { role: "grid", class, label: "Audit", one_line: false };
     let row = move |seq: u64, index: Signal<usize>| row(log, seq, index, selected);
     // Redraw the list only when this changes, not for each entry.
     let state = Memo::new(move |_| {
@@ -161,10 +160,7 @@ pub(crate) fn Audit() -> impl IntoView {
         })
     });
     let list = move || match state.get() {
-        (false, ..) => {
-            let slice = move |range| ordered.with(|order| slice_rows(&order.keys, range));
-            virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row).into_any()
-        }
+        (false, ..) => grid(handle, class, "Audit", column_titles(COLUMNS), ordered, row),
         (true, _, Some(reason)) => error_state("Could not load the audit log", reason),
         (true, false, None) => skeleton(12),
         (true, true, None) if filters.with(String::is_empty) => empty_state(

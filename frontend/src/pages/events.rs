@@ -7,12 +7,12 @@ use zooscope_protocol::view::Journal;
 use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, footnote, icon, keyed_rows, loading_state,
-    path_text, section, segmented_control, slice_rows, time_of_day, virtual_rows, when,
+    FilterField, Icon, ListHandle, dynamic, empty_state, footnote, icon, keyed_rows, loading_state,
+    path_text, section, segmented_control, time_of_day, when,
 };
 use crate::format::{escape_invisible, format_number};
 use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
-use crate::pages::list::{Column, cells, column_titles, row_attributes};
+use crate::pages::list::{Column, cells, column_titles, grid, row_attributes};
 use crate::router::{Page, Route, Router};
 use crate::state::{Stream, use_view};
 use crate::text;
@@ -76,11 +76,9 @@ pub(crate) fn Events() -> impl IntoView {
         let matching = shown.events.iter().rev().filter(|event| filter.accepts(event));
         matching.map(|event| event.seq).collect::<Vec<u64>>()
     });
-    let count = Memo::new(move |_| matching_events.with(Vec::len));
     // ZooKeeper before 3.9 does not report the zxid.
     let has_zxids = Memo::new(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
     let row = move |seq: u64, index: Signal<usize>| row(shown, seq, index);
-    let kind = ListKind { role: "grid", class: "t-events", label: "Events", one_line: false };
     let state = Memo::new(move |_| {
         (view.is_ready(), matching_events.with(Vec::is_empty), shown.with(|shown| shown.events.is_empty()))
     });
@@ -91,10 +89,7 @@ pub(crate) fn Events() -> impl IntoView {
         (true, true, false) => {
             empty_state(Icon::SEARCH, "No results", "No recent event matches this filter.")
         }
-        (true, false, _) => {
-            let slice = move |range| matching_events.with(|keys| slice_rows(keys, range));
-            virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row).into_any()
-        }
+        (true, false, _) => grid(handle, "t-events", "Events", column_titles(COLUMNS), matching_events, row),
         (false, ..) => loading_state(view, 12),
     };
     let kind_term = move || {

@@ -1,6 +1,8 @@
 //! The columns of all lists, and lists whose rows open a page beside them. A new column needs only an entry in the
 //! list's `COLUMNS`.
 
+use std::hash::Hash;
+
 use leptos::attr::Attribute;
 use leptos::prelude::*;
 use zooscope_protocol::View;
@@ -101,7 +103,6 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
     let ready = Memo::new(move |_| view.is_ready());
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || view.source());
-    let count = Memo::new(move |_| ordered.read().keys.len());
     load_more_rows(
         limit,
         move || handle.range.get().end,
@@ -141,16 +142,12 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
             .into_any()
         }
     };
-    let kind = ListKind { role: "grid", class, label: title, one_line: false };
     // Redraw the list only when this changes, not for each row.
     let state = Memo::new(move |_| (ready.get(), total.get() == Some(0), query.with(String::is_empty)));
     let rows = move || match state.get() {
         (true, true, true) => empty_state(),
         (true, true, false) => no_matches("q"),
-        (true, false, _) => {
-            let slice = move |range| ordered.with(|order| slice_rows(&order.keys, range));
-            untrack(|| virtual_rows(handle, kind, column_titles(columns), count, slice, row).into_any())
-        }
+        (true, false, _) => untrack(|| grid(handle, class, title, column_titles(columns), ordered, row)),
         (false, ..) => untrack(|| loading_state(view, 12)),
     };
     let number = move || total.get().filter(|_| ready.get()).map(|total| format_number(u64::from(total)));
@@ -221,6 +218,21 @@ pub(crate) fn column_titles<R>(columns: &[Column<R>]) -> AnyView {
         }
     };
     view! { <div class="row head" role="row" aria-rowindex="1">{columns.iter().map(title).collect_view()}</div> }
+        .into_any()
+}
+
+/// A table with one row for each key. Only the visible rows are rendered.
+pub(crate) fn grid<K: Clone + Eq + Hash + Send + Sync + 'static>(
+    handle: ListHandle,
+    class: &'static str,
+    label: &'static str,
+    head: AnyView,
+    keys: Memo<impl AsRef<[K]> + Send + Sync + 'static>,
+    row: impl Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
+) -> AnyView {
+    let count = Memo::new(move |_| keys.with(|keys| keys.as_ref().len()));
+    let slice = move |range| keys.with(|keys| slice_rows(keys.as_ref(), range));
+    virtual_rows(handle, ListKind { role: "grid", class, label, one_line: false }, head, count, slice, row)
         .into_any()
 }
 

@@ -14,16 +14,16 @@ use zooscope_protocol::{
 
 use crate::browser::has_modifier;
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, REPLAY, REQUEUE, age, countdown, detection_note, dynamic,
-    elapsed, elapsed_with_level, empty_state, error_state, figure, finding_list, icon, item_button, latest,
+    FilterField, Icon, ListHandle, REPLAY, REQUEUE, age, countdown, detection_note, dynamic, elapsed,
+    elapsed_with_level, empty_state, error_state, figure, finding_list, icon, item_button, latest,
     level_mark, level_of, loading_state, local_and_utc, name_text, no_matches, path_links, path_suffix,
-    protection_note, recipe_disabled_reason, recipe_facts, slice_rows, sparkline, text_of, virtual_rows,
+    protection_note, recipe_disabled_reason, recipe_facts, sparkline, text_of,
 };
 use crate::format::{
     UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
 };
 use crate::pages::deadlocks::session_link;
-use crate::pages::list::{FIRST_ROWS, MAX_ROWS, detail_head, load_more_rows};
+use crate::pages::list::{FIRST_ROWS, MAX_ROWS, detail_head, grid, load_more_rows};
 use crate::pages::node::data_view;
 use crate::pages::queue::add_item::{put_button, put_dialog};
 use crate::pages::queue::bulk_bar::{FILTER_KEY, bulk_bar, filter_text, item_matches};
@@ -53,7 +53,6 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     });
     let loaded = view.select(|detail: &QueueDetail| detail.items.len());
     let handle = ListHandle::new();
-    let length = Memo::new(move |_| keys.with(Vec::len));
     let depth = move || queue.read().as_ref().map_or(0, |queue| queue.depth);
     load_more_rows(limit, move || handle.range.get().end, move || (loaded.get(), depth()));
     // With a filter, load as many items as possible.
@@ -74,8 +73,6 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let protection = Memo::new(move |_| queue.read().as_ref()?.hands_off.clone());
     let explanation =
         view.select(|detail: &QueueDetail| Some(detail.because.clone()).filter(|text| !text.is_empty()));
-    let kind =
-        ListKind { role: "grid", class: "t-items", label: "Items in processing order", one_line: false };
     let row = move |name: String, index: Signal<usize>| row(context, keys, name, index, open_item, findings);
     let clock = expect_context::<Stream>().clock;
     let is_past = Memo::new(move |_| clock.moment.with(Option::is_some));
@@ -98,9 +95,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             empty_state(Icon::QUEUE, "The queue is empty", "Consumers have taken every item.")
         }
         (true, true, (false, _, is_dead_letter_queue)) => {
-            let slice = move |range| keys.with(|keys| slice_rows(keys, range));
-            virtual_rows(handle, kind, head(context, keys, is_dead_letter_queue), length, slice, row)
-                .into_any()
+            let head = head(context, keys, is_dead_letter_queue);
+            grid(handle, "t-items", "Items in processing order", head, keys, row)
         }
         (false, ..) => loading_state(view, 8),
     };

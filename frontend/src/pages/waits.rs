@@ -5,13 +5,12 @@ use zooscope_protocol::view::{WaitEdge, WaitGraph};
 use zooscope_protocol::{SessionId, View};
 
 use crate::components::{
-    Icon, ListHandle, ListKind, dynamic, elapsed, empty_state, latest, loading_state, path_text, rows_box,
-    slice_rows, virtual_rows,
+    Icon, ListHandle, dynamic, elapsed, empty_state, latest, loading_state, path_text, rows_box,
 };
 use crate::format::format_number;
 use crate::pages::deadlocks::{deadlock_list, session_cell};
 use crate::pages::graph;
-use crate::pages::list::{row_attributes, split_page};
+use crate::pages::list::{grid, row_attributes, split_page};
 use crate::pages::session::session_page;
 use crate::router::{Page, Router};
 use crate::state::use_view;
@@ -74,8 +73,6 @@ fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, || ());
     let count = Memo::new(move |_| ordered.read().keys.len());
-    let kind = ListKind { role: "grid", class: "t-waits", label: "All waits", one_line: false };
-    let slice = move |range| ordered.with(|order| slice_rows(&order.keys, range));
     let row = move |key: EdgeKey, index: Signal<usize>| row(waits, key, index);
     view! {
         <section class="section waits-table">
@@ -83,7 +80,7 @@ fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
                 <h2>"All waits"</h2>
                 <span class="quiet num">{dynamic(move || format_number(count.get() as u64))}</span>
             </header>
-            {rows_box("", count, virtual_rows(handle, kind, head(), count, slice, row))}
+            {rows_box("", count, grid(handle, "t-waits", "All waits", head(), ordered, row))}
         </section>
     }
 }

@@ -15,7 +15,7 @@ use crate::components::{
     skeleton, slice_rows, text_of, time_axis, time_chart, track_drag, virtual_rows,
 };
 use crate::format::{UNKNOWN, contender_name, format_duration, format_latency};
-use crate::pages::list::{Column, Row, cells, column_titles, row_attributes};
+use crate::pages::list::{Column, Row, cells, column_titles, grid, row_attributes};
 use crate::router::{Router, UrlOption};
 use crate::state::{Clock, History, Stream, utc_offset_minutes};
 use crate::timeline::{
@@ -506,8 +506,6 @@ fn contender_table(state: TimelineState) -> AnyView {
         }
         .into_any()
     };
-    let kind =
-        ListKind { role: "grid", class: "t-contenders", label: "Holders and waiters", one_line: false };
-    let slice = move |range| keys.with(|keys| slice_rows(keys, range));
-    rows_box("", count, virtual_rows(ListHandle::new(), kind, column_titles(COLUMNS), count, slice, row))
+    let head = column_titles(COLUMNS);
+    rows_box("", count, grid(ListHandle::new(), "t-contenders", "Holders and waiters", head, keys, row))
 }

@@ -6,13 +6,12 @@ use zooscope_protocol::{Child, ChildRange, View, ZnodePath};
 
 use super::sort_order;
 use crate::components::{
-    ListHandle, ListKind, dynamic, elapsed, highlighted, latest, rows_box, section, slice_rows, text_of,
-    virtual_rows, when,
+    ListHandle, dynamic, elapsed, highlighted, latest, rows_box, section, text_of, when,
 };
 use crate::format::{UNKNOWN, escape_invisible, format_preview, format_size};
 use crate::lists::join_path;
 use crate::pages::list::{
-    Column, FIRST_ROWS, Row, cells, column_titles, load_more_rows, row_attributes, truncated_note,
+    Column, FIRST_ROWS, Row, cells, column_titles, grid, load_more_rows, row_attributes, truncated_note,
 };
 use crate::router::{Page, Router};
 use crate::state::use_view;
@@ -78,7 +77,6 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         }
         .into_any()
     };
-    let kind = ListKind { role: "grid", class: "t-children", label: "Children", one_line: false };
     let sizes = move || {
         view.read(|list: &ChildList| {
             let znodes = text::many(list.descendants, "znode", "znodes");
@@ -87,12 +85,8 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     };
     let truncated = move || truncated_note(count.get(), total.get());
     let table = move || {
-        let row = row.clone();
-        let slice = move |range| ordered.with(|order| slice_rows(&order.keys, range));
-        view! {
-            {rows_box("", count, virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row))}
-            {dynamic(truncated)}
-        }
+        let rows = grid(handle, "t-children", "Children", column_titles(COLUMNS), ordered, row.clone());
+        view! { {rows_box("", count, rows)} {dynamic(truncated)} }
     };
     let content =
         move || section("Children", view! { <span class="quiet num">{dynamic(sizes)}</span> }, table());
