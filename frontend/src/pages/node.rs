@@ -26,6 +26,9 @@ use crate::router::{Page, Router};
 use crate::state::use_view;
 use crate::{api, text};
 
+/// The znode with its data and ACL, from the HTTP API. `None` until it is loaded.
+type FetchedNode = RwSignal<Option<Result<Node, ApiError>>>;
+
 /// The stream reports changes. The full data and the ACL are then fetched.
 pub(crate) fn node_panel(
     path: String,
@@ -39,7 +42,7 @@ pub(crate) fn node_panel(
     let subscribed_path = znode.clone();
     let view = use_view(move || View::Node { path: subscribed_path.clone() });
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
-    let fetched = RwSignal::new(None::<Result<Node, ApiError>>);
+    let fetched = FetchedNode::new(None);
     let max_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
     // Fields that change with the data or the ACL, but not with the children.
     let version = Memo::new(move |_| {

@@ -6,11 +6,11 @@ use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedTree, Selection};
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
-use crate::api::ApiError;
 use crate::browser::{after_dialog_closes, find_element, set_focus};
 use crate::components::{
     EDIT_ACL, action_button, dynamic, footnote, input_dialog, keyed_rows, section, when,
 };
+use crate::pages::node::FetchedNode;
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
 use crate::state::{BulkJobs, BulkReview, Reviews, expected_node, use_view};
@@ -29,7 +29,7 @@ const GRANTEES: [(&str, &str, &str); 5] = [
     ("", "", "Other scheme"),
 ];
 
-pub(super) fn acl_section(fetched: RwSignal<Option<Result<Node, ApiError>>>) -> impl IntoView {
+pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
     let entries = move || {
         fetched.with(|fetched| match fetched {
             None => ().into_any(),

@@ -3,11 +3,11 @@
 use leptos::prelude::*;
 use zooscope_protocol::Node;
 
-use crate::api::{self, ApiError};
 use crate::components::{CopyButton, dynamic, section, segmented_control};
 use crate::format::{DataFormat, ZnodeData, format_size};
+use crate::pages::node::FetchedNode;
 use crate::router::Router;
-use crate::text;
+use crate::{api, text};
 
 /// More text would slow down the page.
 const MAX_TEXT_BYTES: usize = 16 * 1024 * 1024;
@@ -24,7 +24,7 @@ const CHARSETS: [(&str, &str); 6] = [
 
 pub(super) fn data_section(
     node: Memo<Option<Node>>,
-    fetched: RwSignal<Option<Result<Node, ApiError>>>,
+    fetched: FetchedNode,
     load_rest: Callback<()>,
     edit_button: AnyView,
 ) -> impl IntoView {

@@ -9,20 +9,20 @@ use zooscope_protocol::action::SetData;
 use zooscope_protocol::{Action, Bytes, Node};
 
 use self::conflict::{Choice, conflict_banner, merge_view};
-use crate::api::{self, ApiError};
 use crate::browser::{find_element, set_focus};
 use crate::components::{
     EDIT, action_button, button, data_diff, dynamic, footnote, latest, level_mark, when,
 };
 use crate::format::{Draft, Level, Merge, MergeRegion};
+use crate::pages::node::FetchedNode;
 use crate::router::{Router, encode};
 use crate::state::{ClusterState, Permissions, Reviews, expected_node};
-use crate::text;
+use crate::{api, text};
 
 #[derive(Clone, Copy)]
 pub(super) struct Editor {
     router: Router,
-    fetched: RwSignal<Option<Result<Node, ApiError>>>,
+    fetched: FetchedNode,
     is_open: RwSignal<bool>,
     /// The version that the user started to edit.
     original: RwSignal<Option<Node>>,
@@ -42,7 +42,7 @@ pub(super) struct Editor {
 }
 
 impl Editor {
-    pub(super) fn new(fetched: RwSignal<Option<Result<Node, ApiError>>>) -> Self {
+    pub(super) fn new(fetched: FetchedNode) -> Self {
         let router = expect_context::<Router>();
         let is_open = RwSignal::new(false);
         let original = RwSignal::new(None::<Node>);

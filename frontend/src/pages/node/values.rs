@@ -9,6 +9,7 @@ use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 use crate::api::{self, ApiError};
 use crate::components::{RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, section};
 use crate::format::truncated_text;
+use crate::pages::node::FetchedNode;
 use crate::router::Router;
 use crate::state::expected_node;
 use crate::text;
@@ -20,7 +21,7 @@ const SELECTED_ID: &str = "selected-change";
 /// Shown if the console has seen a change, or if an event was opened. `change` in the URL is the `previous_zxid` of the event.
 pub(super) fn values_section(
     path: ZnodePath,
-    fetched: RwSignal<Option<Result<Node, ApiError>>>,
+    fetched: FetchedNode,
     is_deleted: Signal<bool>,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
