@@ -82,7 +82,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
     let mut awaited_by_leases: BTreeSet<ZnodePath> = BTreeSet::new();
     let mut memberships = Vec::new();
     for (_, path) in revision.catalog.ephemerals.owned_by(id).take(MAX_SCANNED) {
-        let Some((lock_path, lock)) = revision.lock_around(path) else { continue };
+        let Some((lock_path, lock)) = revision.lock_of(path) else { continue };
         let member =
             revision.full().directory(&lock_path).and_then(|directory| lock.rule.member(&directory, path));
         let Some(member) = member else { continue };

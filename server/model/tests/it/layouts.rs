@@ -312,6 +312,7 @@ fn kafka_controller_and_brokers() {
     );
     let lock = controller.check_lock("/kafka/controller", "kafka.Controller", Certain, "controller |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("broker 7"));
+    assert_eq!(views::sessions(&controller.0, "", 10).rows[0].holds, [lock.path]);
     let brokers = LayoutTree::parse(r#"/brokers/ids/7 @1 = {"host":"kafka-7","port":9092}"#);
     let lock = brokers.check_lock("/brokers/ids", "kafka.Brokers", Certain, "7 |");
     assert_eq!(lock.holders[0].identity.as_deref(), Some("7 (kafka-7:9092)"));
