@@ -160,8 +160,8 @@ impl ClusterState {
     /// The returning item that has or had this znode.
     pub(crate) fn returning_item(&self, path: &ZnodePath, czxid: Zxid) -> Option<&ReturningItem> {
         let directory = path.parent()?;
-        let queue = if directory.name() == "entries" { directory.parent()? } else { directory };
-        let items = self.history.returning_items.get(&queue)?;
+        let by_queue = &self.history.returning_items;
+        let items = by_queue.get(&directory).or_else(|| by_queue.get(&outer_directory(&directory)?))?;
         items.find(&ZnodeId { czxid, name: path.name().into() }, self.thresholds.returns, self.at)
     }
 

@@ -215,3 +215,18 @@ fn long_taken_item_is_reported_with_consumer() {
         assert!(finding.sentence.contains(part), "{part}: {}", finding.sentence);
     }
 }
+
+#[test]
+fn item_is_followed_in_a_queue_named_entries() {
+    let path = |number: u32| format!("/log/entries/queue-{number:010}");
+    let mut zk = TestTree::default();
+    zk.create(&path(0), 0, &framed(b"poison"));
+    let mut now = zk.revision();
+    for number in 0..5 {
+        zk.delete(&path(number));
+        zk.create(&path(number + 1), 0, &framed(b"poison"));
+        now = zk.after(&now);
+    }
+    let action = Action::Requeue(Target::from(&item(&now, "/log/entries", 0)).into());
+    assert_eq!(is_item_free(&now, &action), Some(true));
+}
