@@ -266,7 +266,10 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
         submission.send(async move {
             let response = api::step_up(&StepUpRequest { password }).await;
             user.set_session(response.inspect_err(|_| reset_password_field(field))?);
-            done();
+            // The user may have cancelled the action in the meantime.
+            if !submission.is_running.is_disposed() {
+                done();
+            }
             Ok(())
         });
     };

@@ -58,7 +58,7 @@ impl RecipeForm {
     }
 
     pub(crate) fn is_editing(self, name: &str) -> bool {
-        self.edited_name.read_untracked().as_deref() == Some(name)
+        self.edited_name.try_get_untracked().flatten().as_deref() == Some(name)
     }
 
     pub(crate) fn edit(self, declaration: &Declaration) {
