@@ -49,8 +49,13 @@ pub(crate) fn node_panel(
         node.read().as_ref().map(|node| (node.stat.czxid, node.stat.mzxid, node.stat.aversion))
     });
     let node_path = path.clone();
+    // Requests are numbered, because responses can arrive out of order.
+    let (last_request, shown_request) = (StoredValue::new(0_u64), StoredValue::new(0));
     Effect::new(move || {
+        let request = last_request.get_value() + 1;
+        last_request.set_value(request);
         if version.get().is_none() {
+            shown_request.set_value(request);
             fetched.set(None);
             return;
         }
@@ -58,8 +63,8 @@ pub(crate) fn node_panel(
         let (Some(route), node_path) = (router.route_untracked(), node_path.clone()) else { return };
         spawn_local(async move {
             let response = api::node(&route.cluster, &node_path, requested).await;
-            // A later request for more data may be answered first.
-            if max_bytes.try_get_untracked() == Some(requested) {
+            if shown_request.try_get_value().is_some_and(|shown| shown < request) {
+                shown_request.set_value(request);
                 fetched.set(Some(response));
             }
         });
