@@ -1,4 +1,4 @@
-//! Checks every screen in two widths and two colour schemes, and saves screenshots.
+//! Checks every screen in two widths and two colour schemes.
 
 use harness::browser::{Browser, SCREEN_WIDTHS};
 use harness::{Fixture, Peer, zookeeper};
@@ -101,6 +101,7 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
             browser.set_color_scheme(scheme).await;
             browser.screenshot(&format!("{name}-{width}-{scheme}")).await;
             if scheme == axe_scheme {
+                browser.finish_animations().await;
                 let problems = browser.accessibility_problems().await;
                 assert!(problems.is_empty(), "{name} at {width}, {scheme}: {problems:#?}");
             }

@@ -201,11 +201,23 @@ impl Browser {
         self.script_as(script).await
     }
 
-    /// Saves a screenshot as `NAME.png` in `ZOOSCOPE_SHOTS` or `target/shots`. Finishes animations first.
-    pub async fn screenshot(&self, name: &str) -> PathBuf {
-        let finish = "document.getAnimations().filter(animation => animation.effect.getTiming().iterations !== Infinity)
-            .forEach(animation => animation.finish())";
-        self.client.execute(finish, Vec::new()).await.ok();
+    /// Waits for the next frame, then finishes all animations and transitions.
+    pub async fn finish_animations(&self) {
+        let script = "requestAnimationFrame(() => setTimeout(() => done(document.getAnimations()
+            .filter(animation => animation.effect.getTiming().iterations !== Infinity)
+            .forEach(animation => animation.finish()))))";
+        self.async_script(script).await;
+    }
+
+    /// Saves `NAME.png` if `ZOOSCOPE_SHOTS` is set. Screenshots are slow, and only people look at them.
+    pub async fn screenshot(&self, name: &str) {
+        if std::env::var_os("ZOOSCOPE_SHOTS").is_some() {
+            self.finish_animations().await;
+            self.save_screenshot(name).await;
+        }
+    }
+
+    async fn save_screenshot(&self, name: &str) -> PathBuf {
         let directory = std::env::var_os("ZOOSCOPE_SHOTS")
             .map_or_else(|| crate::requirements::package_file("../target/shots"), PathBuf::from);
         let path = directory.join(format!("{name}.png"));
@@ -242,7 +254,7 @@ impl Browser {
     /// Saves a screenshot and panics.
     async fn fail(&self, message: &str) -> ! {
         let test = std::thread::current().name().unwrap_or("test").replace("::", "-");
-        let path = self.screenshot(&format!("failed-{test}")).await;
+        let path = self.save_screenshot(&format!("failed-{test}")).await;
         let lines = self.console_lines().await;
         panic!("{message}\nscreenshot: {}\nthe browser's console: {lines:#?}", path.display());
     }
