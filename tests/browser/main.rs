@@ -19,6 +19,7 @@ mod helpers;
 mod history;
 mod items;
 mod keyboard;
+mod late_responses;
 mod locks;
 mod overview;
 mod queues;

@@ -1,0 +1,95 @@
+//! Responses that arrive after the page has moved on. A panic fails `Browser::close`.
+
+use std::time::Duration;
+
+use harness::browser::Browser;
+use harness::{TIMEOUT, eventually, zookeeper};
+use serde_json::json;
+
+use crate::FIXTURE;
+use crate::helpers::{PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, short_pause, start_with_users};
+
+/// Runs `trigger`, and holds back the first response whose URL contains `url`.
+async fn hold_response(browser: &Browser, url: &str, trigger: impl Future<Output = ()>) {
+    let script = format!(
+        "const fetch = window.fetch;
+        window.fetch = async request => {{
+            const response = await fetch(request);
+            if (request.url.includes('{url}') && !window.deliver) await new Promise(resolve => window.deliver = resolve);
+            return response;
+        }}"
+    );
+    browser.script(&script).await;
+    trigger.await;
+    eventually("the response is held", TIMEOUT, async || {
+        browser.script_as::<bool>("return !!window.deliver").await.then_some(()).ok_or("no response")
+    })
+    .await;
+}
+
+async fn deliver_response(browser: &Browser) {
+    browser.script("window.deliver()").await;
+    short_pause().await;
+}
+
+#[tokio::test]
+async fn old_data_does_not_replace_new_data() {
+    const PANEL: &str = "[data-testid=node-panel]";
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    let write = async |data: &str| _ = client.set_data("/late", data.as_bytes(), None).await.unwrap();
+    zookeeper::put(&client, "/late", b"first value").await;
+    open_screen(&browser, &fixture.console, "tree?path=/late").await;
+    browser.wait_for_text(PANEL, "first value").await;
+    browser.wait_until_enabled("[data-testid=edit-button]", true).await;
+    hold_response(&browser, "/node?", write("second value")).await;
+    write("third value").await;
+    // The earlier values are fetched after the znode.
+    browser.wait_for_text(PANEL, "third value").await;
+    browser.wait_for_text(PANEL, "second value").await;
+    deliver_response(&browser).await;
+    browser.click("edit-button").await;
+    let text = browser.find_id("editor-text").await.prop("value").await.unwrap();
+    assert_eq!(text.as_deref(), Some("third value"));
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn recipe_is_removed_after_leaving_the_page() {
+    let Some(fixture) = start_with_users("").await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let recipe = json!({"name": "ours", "path": "/ours", "kind": "mutex", "members": ".*"});
+    fixture.console.sign_in("bob").await.post("/recipes", &recipe).await;
+    open_as(&browser, &fixture.console, "bob", "recipes").await;
+    hold_response(&browser, "/recipes/ours", browser.click("recipe-remove")).await;
+    browser.click_selector(".rail-item[href$=queues]").await;
+    browser.wait_for_exact_text("h1", "Queues").await;
+    deliver_response(&browser).await;
+    browser.find_id("toast-lead").await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn cancelled_release_ignores_a_late_step_up() {
+    let rules = "[[policy]]\npath = '/**'\nrequire = { step_up = '10s' }\n";
+    let Some(fixture) = start_with_users(rules).await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    kazoo.hold_lock("worker", "/lock").await;
+    open_as(&browser, &fixture.console, "ann", "lock?path=/lock").await;
+    let sign_in_is_old = tokio::time::sleep(Duration::from_secs(11));
+    browser.click_selector(RELEASE_BUTTON).await;
+    browser.fill("plan-reason", "the worker hangs").await;
+    browser.fill("plan-confirm", "lock").await;
+    sign_in_is_old.await;
+    browser.click("plan-execute").await;
+    browser.fill("prove-password", harness::user::PASSWORD).await;
+    hold_response(&browser, "/step-up", browser.click("prove-execute")).await;
+    browser.press_key(fantoccini::key::Key::Escape).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+    browser.clear_console_errors().await;
+    deliver_response(&browser).await;
+    assert_eq!(fixture.client().await.list_children("/lock").await.unwrap().len(), 1);
+    browser.close().await;
+}
