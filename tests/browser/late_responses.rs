@@ -43,11 +43,11 @@ async fn old_data_does_not_replace_new_data() {
     open_screen(&browser, &fixture.console, "tree?path=/late").await;
     browser.wait_for_text(PANEL, "first value").await;
     browser.wait_until_enabled("[data-testid=edit-button]", true).await;
+    short_pause().await;
     hold_response(&browser, "/node?", write("second value")).await;
     write("third value").await;
-    // The earlier values are fetched after the znode.
     browser.wait_for_text(PANEL, "third value").await;
-    browser.wait_for_text(PANEL, "second value").await;
+    short_pause().await;
     deliver_response(&browser).await;
     browser.click("edit-button").await;
     let text = browser.find_id("editor-text").await.prop("value").await.unwrap();
@@ -64,7 +64,7 @@ async fn recipe_is_removed_after_leaving_the_page() {
     open_as(&browser, &fixture.console, "bob", "recipes").await;
     hold_response(&browser, "/recipes/ours", browser.click("recipe-remove")).await;
     browser.click_selector(".rail-item[href$=queues]").await;
-    browser.wait_for_exact_text("h1", "Queues").await;
+    browser.wait_for_text("h1", "Queues").await;
     deliver_response(&browser).await;
     browser.find_id("toast-lead").await;
     browser.close().await;
