@@ -112,7 +112,7 @@ impl ApiClient {
     pub async fn wait_for_json<T: DeserializeOwned>(&self, path: &str, check: impl Fn(&T) -> bool) -> T {
         eventually(&format!("GET {path} returns the expected body"), TIMEOUT, async || {
             let reply = self.get(path).await;
-            assert_ne!(reply.status, 500, "GET {path}: {}", reply.text);
+            assert!(matches!(reply.status, 200 | 404 | 409 | 503), "GET {path}: {}", reply.text);
             reply.result().ok().filter(&check).ok_or(reply.text)
         })
         .await

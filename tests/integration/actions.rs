@@ -234,7 +234,7 @@ async fn read_only_or_stale_console_refuses_actions() {
 
     let plan = fixture.console.plan(&action).await.unwrap();
     fixture.zookeeper.pause().unwrap();
-    eventually("the console is stale", TIMEOUT, async || match fixture.console.plan(&action).await {
+    eventually("the console is stale", TIMEOUT / 2, async || match fixture.console.plan(&action).await {
         Err(problem) if problem.code == RefusalCode::NotLive => Ok(()),
         other => Err(other),
     })

@@ -115,7 +115,8 @@ async fn directory_of_100k_children_is_mirrored() {
     let window = |total: u32, rows: usize| move |content: &Content| matches!(content, Content::Children(list) if list.total == total && list.rows.len() == rows);
     stream.wait_for(id, "the last rows", window(100_000, 10)).await;
     zookeeper::put(&client, "/huge/zzz", b"").await;
-    stream.wait_for(id, "one more", window(100_001, 11)).await;
+    let delay = stream.wait_for(id, "one more", window(100_001, 11)).await;
+    assert!(delay.as_secs() < 5, "{delay:?}");
 }
 
 #[tokio::test]
