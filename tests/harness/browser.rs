@@ -234,10 +234,10 @@ impl Browser {
         lines
     }
 
-    /// Ignores errors that the test has caused on purpose.
+    /// Ignores errors that the test has caused on purpose. Panics still count.
     pub async fn clear_console_errors(&self) {
         self.console_lines().await;
-        self.console_errors.lock().clear();
+        self.console_errors.lock().retain(|line| line.message.contains("panicked at"));
     }
 
     /// Fails if the page logged errors.
