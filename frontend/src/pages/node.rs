@@ -7,7 +7,6 @@ mod export;
 mod values;
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::{Node, Stat, Timestamp, View, ZnodePath, Zxid};
 
 pub(crate) use self::acl::access_list;
@@ -15,6 +14,7 @@ pub(crate) use self::data::data_view;
 pub(crate) use self::export::export_dialog;
 
 use crate::api::ApiError;
+use crate::browser::latest_response;
 use crate::components::{
     CopyButton, Icon, age, command_line_copies, dynamic, empty_state, error_state, icon, loading_state,
     local_time, path_links, section,
@@ -49,25 +49,11 @@ pub(crate) fn node_panel(
         node.read().as_ref().map(|node| (node.stat.czxid, node.stat.mzxid, node.stat.aversion))
     });
     let node_path = path.clone();
-    // Requests are numbered, because responses can arrive out of order.
-    let (last_request, shown_request) = (StoredValue::new(0_u64), StoredValue::new(0));
+    let load = latest_response(fetched);
     Effect::new(move || {
-        let request = last_request.get_value() + 1;
-        last_request.set_value(request);
-        if version.get().is_none() {
-            shown_request.set_value(request);
-            fetched.set(None);
-            return;
-        }
-        let requested = max_bytes.get();
-        let (Some(route), node_path) = (router.route_untracked(), node_path.clone()) else { return };
-        spawn_local(async move {
-            let response = api::node(&route.cluster, &node_path, requested).await;
-            if shown_request.try_get_value().is_some_and(|shown| shown < request) {
-                shown_request.set_value(request);
-                fetched.set(Some(response));
-            }
-        });
+        let route = version.get().and(router.route_untracked());
+        let (path, max_bytes) = (node_path.clone(), max_bytes.get());
+        load(async move { Some(api::node(&route?.cluster, &path, max_bytes).await) });
     });
     let state = Memo::new(move |_| view.is_ready().then(|| node.read().is_some()));
     let stat = Memo::new(move |_| node.read().as_ref().map(|node| node.stat));

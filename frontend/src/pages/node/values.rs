@@ -1,12 +1,12 @@
 //! The earlier values of a znode, as changes from one to the next.
 
 use leptos::prelude::*;
-use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::api::ZnodeValue;
 use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 
 use crate::api::{self, ApiError};
+use crate::browser::latest_response;
 use crate::components::{RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, section};
 use crate::format::truncated_text;
 use crate::pages::node::FetchedNode;
@@ -27,15 +27,14 @@ pub(super) fn values_section(
     let router = expect_context::<Router>();
     let selected = Memo::new(move |_| router.query("change").parse::<Zxid>().ok());
     let values = RwSignal::new(None::<Result<Vec<ZnodeValue>, ApiError>>);
+    let load = latest_response(values);
     Effect::new(move || {
         let exists = fetched.with(|fetched| matches!(fetched, Some(Ok(_))));
         let is_needed = exists || (is_deleted.get() && selected.get().is_some());
         let (Some(route), path) = (router.route_untracked().filter(|_| is_needed), path.clone()) else {
             return;
         };
-        spawn_local(async move {
-            let _ = values.try_set(Some(api::earlier_values(&route.cluster, &path).await));
-        });
+        load(async move { Some(api::earlier_values(&route.cluster, &path).await) });
     });
     // Scroll only once, because the changes are rendered again when the znode changes.
     Effect::new(move |shown: Option<Option<Zxid>>| {
