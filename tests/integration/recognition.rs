@@ -1,4 +1,4 @@
-//! Locks of programs without a recipe of their own.
+//! Recognition of hand-written and `zookeeper-client` locks.
 
 use harness::{Fixture, ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::json;

@@ -100,7 +100,7 @@ fn review_bulk(review: BulkReview) -> AnyView {
     let plan_body = Memo::new(move |_| stage.read().plan().cloned());
     let is_starting = move || matches!(*stage.read(), Stage::Starting(_));
     let form = ConfirmForm {
-        dialog: "bulk",
+        testid_prefix: "bulk",
         fields,
         requirements: Memo::new(move |_| {
             plan_body.read().as_ref().map(|plan| (plan.requirements.clone(), Some(plan.plan.confirm.clone())))
@@ -109,11 +109,11 @@ fn review_bulk(review: BulkReview) -> AnyView {
             Stage::Ready(plan) | Stage::NotStarted(plan, _) => cluster
                 .disabled_reason
                 .get()
-                .or_else(|| fields.missing(&plan.requirements, Some(&plan.plan.confirm))),
+                .or_else(|| fields.validation_error(&plan.requirements, Some(&plan.plan.confirm))),
             _ => Some(String::new()),
         }),
-        fixed: Signal::derive(|| false),
-        locked: Signal::derive(is_starting),
+        is_reason_read_only: Signal::derive(|| false),
+        is_confirmation_disabled: Signal::derive(is_starting),
         button: Signal::derive(move || {
             let label = |plan: &BulkPlanBody| text::bulk_button(&plan.plan.action, plan.plan.count);
             match is_starting() {

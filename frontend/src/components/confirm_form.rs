@@ -24,7 +24,7 @@ pub(crate) fn is_reason_missing(reason: RwSignal<String>) -> bool {
     reason.read().trim().chars().count() < 3
 }
 
-/// The request of a form. It stays running after a success, because the form is then closed.
+/// The request of a form. `is_running` stays set after a success, because the form closes.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Submission {
     pub(crate) is_running: RwSignal<bool>,
@@ -67,7 +67,7 @@ pub(crate) struct ConfirmFields {
 
 impl ConfirmFields {
     /// The reason why the plan cannot be executed yet. Reactive.
-    pub(crate) fn missing(
+    pub(crate) fn validation_error(
         self,
         requirements: &Requirements,
         confirmation: Option<&Confirmation>,
@@ -97,16 +97,14 @@ impl ConfirmFields {
 
 #[derive(Clone, Copy)]
 pub(crate) struct ConfirmForm {
-    /// Prefix of the test IDs.
-    pub(crate) dialog: &'static str,
+    pub(crate) testid_prefix: &'static str,
     pub(crate) fields: ConfirmFields,
     pub(crate) requirements: Memo<Option<(Requirements, Option<Confirmation>)>>,
     /// Why the plan cannot be executed; `None` if it can.
     pub(crate) disabled_reason: Signal<Option<String>>,
-    /// Makes the reason and the ticket read-only.
-    pub(crate) fixed: Signal<bool>,
-    /// Disables the confirmation.
-    pub(crate) locked: Signal<bool>,
+    /// Also applies to the ticket.
+    pub(crate) is_reason_read_only: Signal<bool>,
+    pub(crate) is_confirmation_disabled: Signal<bool>,
     pub(crate) button: Signal<String>,
     pub(crate) destructive: bool,
     pub(crate) execute: Callback<()>,
@@ -115,7 +113,15 @@ pub(crate) struct ConfirmForm {
 
 /// `notes` are shown between the fields and the buttons.
 pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
-    let ConfirmForm { dialog, fields, requirements, disabled_reason, fixed, locked, .. } = form;
+    let ConfirmForm {
+        testid_prefix,
+        fields,
+        requirements,
+        disabled_reason,
+        is_reason_read_only,
+        is_confirmation_disabled,
+        ..
+    } = form;
     let ConfirmFields { reason, ticket, confirmation } = fields;
     let ticket_pattern = Memo::new(move |_| {
         let tickets = requirements.get()?.0.tickets;
@@ -134,9 +140,9 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
                     autocapitalize="off"
                     spellcheck="false"
                     required=true
-                    data-testid=format!("{dialog}-confirm")
+                    data-testid=format!("{testid_prefix}-confirm")
                     bind:value=confirmation
-                    prop:disabled=locked
+                    prop:disabled=is_confirmation_disabled
                 />
             </label>
         }
@@ -145,7 +151,7 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
         let required =
             requirements.read().as_ref().is_some_and(|(requirements, _)| requirements.step_up_ms.is_some());
         required.then(|| {
-            view! { <p class="quiet" data-testid=format!("{dialog}-needs-proof")>"You will be asked to confirm your identity."</p> }
+            view! { <p class="quiet" data-testid=format!("{testid_prefix}-needs-proof")>"You will be asked to confirm your identity."</p> }
         })
     };
     let first = NodeRef::new();
@@ -167,9 +173,9 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
                         required=true
                         placeholder="What happened?"
                         node_ref=first
-                        data-testid=format!("{dialog}-reason")
+                        data-testid=format!("{testid_prefix}-reason")
                         bind:value=reason
-                        prop:readOnly=fixed
+                        prop:readOnly=is_reason_read_only
                     />
                 </label>
                 <label>
@@ -179,10 +185,10 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
                         spellcheck="false"
                         maxlength="100"
                         placeholder=move || ticket_pattern.get()
-                        data-testid=format!("{dialog}-ticket")
+                        data-testid=format!("{testid_prefix}-ticket")
                         prop:required=move || ticket_pattern.with(Option::is_some)
                         bind:value=ticket
-                        prop:readOnly=fixed
+                        prop:readOnly=is_reason_read_only
                     />
                 </label>
                 {dynamic(move || expected.get().map(confirmation_field))}
@@ -193,13 +199,13 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
                 <button
                     type="submit"
                     class=if form.destructive { "button danger" } else { "button solid" }
-                    data-testid=format!("{dialog}-execute")
+                    data-testid=format!("{testid_prefix}-execute")
                     prop:disabled=move || disabled_reason.with(Option::is_some)
                 >
                     {form.button}
                 </button>
-                {button(format!("{dialog}-cancel"), "Cancel", move || form.cancel.run(()))}
-                <span class="soft disabled-reason" aria-live="polite" data-testid=format!("{dialog}-missing")>
+                {button(format!("{testid_prefix}-cancel"), "Cancel", move || form.cancel.run(()))}
+                <span class="soft disabled-reason" aria-live="polite" data-testid=format!("{testid_prefix}-missing")>
                     {dynamic(move || disabled_reason.get())}
                 </span>
             </div>
@@ -242,7 +248,7 @@ pub(crate) fn step_up_banner(testid: &'static str, execute: impl Fn() + Copy + '
     .into_any()
 }
 
-/// `done` is called after the password was accepted, or when the user says that the provider has confirmed them.
+/// `done` is called after the password was accepted, or when the user clicks Continue after an OIDC step-up.
 pub(crate) fn step_up_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let user = expect_context::<CurrentUser>();
     match user.session().map(|session| session.mode) {

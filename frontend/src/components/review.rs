@@ -104,7 +104,9 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         cluster.disabled_reason.get().or_else(|| match approval_state() {
             Some(ApprovalState::Waiting) => Some("Not approved yet.".to_owned()),
             Some(ApprovalState::Rejected) => Some(text::REJECTED_REQUEST.to_owned()),
-            Some(ApprovalState::Approved) | None => fields.missing(&plan.requirements, plan.confirmation()),
+            Some(ApprovalState::Approved) | None => {
+                fields.validation_error(&plan.requirements, plan.confirmation())
+            }
         })
     };
     let needs_approval = Memo::new(move |_| {
@@ -112,15 +114,17 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             && approval_state() != Some(ApprovalState::Approved)
     });
     let form = ConfirmForm {
-        dialog: "plan",
+        testid_prefix: "plan",
         fields,
         requirements: Memo::new(move |_| {
             shown_plan.read().as_ref().map(|plan| (plan.requirements.clone(), plan.confirmation().cloned()))
         }),
         disabled_reason: Signal::derive(disabled_reason),
         // An approval is valid only for its reason and ticket.
-        fixed: Signal::derive(move || approval_state().is_some_and(|state| state != ApprovalState::Rejected)),
-        locked: Signal::derive(move || !matches!(*stage.read(), Stage::Ready(_))),
+        is_reason_read_only: Signal::derive(move || {
+            approval_state().is_some_and(|state| state != ApprovalState::Rejected)
+        }),
+        is_confirmation_disabled: Signal::derive(move || !matches!(*stage.read(), Stage::Ready(_))),
         button: Signal::derive(move || {
             let label = match &*stage.read() {
                 Stage::Working(_) => "Working…",

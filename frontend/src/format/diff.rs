@@ -64,23 +64,37 @@ impl RegionText {
     }
 }
 
+#[derive(PartialEq)]
+enum ChangedBy {
+    Nobody,
+    You,
+    Them,
+    BothAlike,
+    BothDifferently,
+}
+
 impl MergeRegion {
     pub fn is_unchanged(&self) -> bool {
-        self.kind() == (true, true, true)
+        self.changed_by() == ChangedBy::Nobody
     }
 
     /// `None` if both sides changed the region in different ways.
     pub fn merged(&self) -> Option<&RegionText> {
-        match self.kind() {
-            (true, ..) | (_, _, true) => Some(&self.yours),
-            (_, true, _) => Some(&self.theirs),
-            _ => None,
+        match self.changed_by() {
+            ChangedBy::Nobody | ChangedBy::You | ChangedBy::BothAlike => Some(&self.yours),
+            ChangedBy::Them => Some(&self.theirs),
+            ChangedBy::BothDifferently => None,
         }
     }
 
-    /// Which of the versions are equal.
-    fn kind(&self) -> (bool, bool, bool) {
-        (self.theirs == self.original, self.yours == self.original, self.theirs == self.yours)
+    fn changed_by(&self) -> ChangedBy {
+        match (self.yours != self.original, self.theirs != self.original) {
+            (false, false) => ChangedBy::Nobody,
+            (true, false) => ChangedBy::You,
+            (false, true) => ChangedBy::Them,
+            (true, true) if self.yours == self.theirs => ChangedBy::BothAlike,
+            (true, true) => ChangedBy::BothDifferently,
+        }
     }
 }
 
@@ -97,7 +111,7 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
     let mut push = |start: [usize; 3], end: [usize; 3]| {
         let text = |version: usize| region_text(&texts[version][start[version]..end[version]]);
         let region = MergeRegion { original: text(0), theirs: text(1), yours: text(2) };
-        match regions.last_mut().filter(|last| last.kind() == region.kind()) {
+        match regions.last_mut().filter(|last| last.changed_by() == region.changed_by()) {
             Some(last) => {
                 last.original.append(region.original);
                 last.theirs.append(region.theirs);

@@ -38,14 +38,14 @@ struct Cell {
 }
 
 #[derive(Clone, Copy)]
-struct ContentionMap {
+struct MapState {
     history: History,
     router: Router,
     /// The cell under the pointer or the focus. It is described below the map.
     cell: RwSignal<Option<Cell>>,
 }
 
-impl ContentionMap {
+impl MapState {
     fn select(self, name: &str, column: usize) {
         let range = untrack(|| self.history.column(column));
         let cell = range.map(|range| Cell { name: name.to_owned(), start: range.from });
@@ -83,7 +83,7 @@ impl ContentionMap {
 
 pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
     let (router, history) = (expect_context::<Router>(), expect_context::<History>());
-    let map = ContentionMap { history, router, cell: RwSignal::new(None) };
+    let map = MapState { history, router, cell: RwSignal::new(None) };
     let rows = Memo::new(move |_| row_names(summary, history));
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
     let class = move || if is_empty.get() { "summary o-locks none" } else { "summary o-locks" };
@@ -151,7 +151,7 @@ fn legend(history: History) -> Option<AnyView> {
 }
 
 fn table_head(history: History) -> AnyView {
-    const NOW: [(&str, &str); 4] = [
+    const CURRENT_STATE_COLUMNS: [(&str, &str); 4] = [
         ("o-who", "Held by"),
         ("o-time right", "Held for"),
         ("o-count right", "Waiting"),
@@ -171,13 +171,13 @@ fn table_head(history: History) -> AnyView {
                 <span class="hidden-label">"Blocked time"</span> {time_axis(move || history.axis(), AXIS_LABELS)}
             </th>
             <th scope="col" class="o-blocked right">"Blocked"</th>
-            {is_lock.then(|| NOW.map(title).into_iter().collect_view())}
+            {is_lock.then(|| CURRENT_STATE_COLUMNS.map(title).into_iter().collect_view())}
         </tr>
     }
     .into_any()
 }
 
-fn row(map: ContentionMap, summary: Memo<Option<Summary>>, by: ContentionBy, name: String) -> AnyView {
+fn row(map: MapState, summary: Memo<Option<Summary>>, by: ContentionBy, name: String) -> AnyView {
     let history = map.history;
     let row_name = name.clone();
     let recorded = Memo::new(move |_| history.row(&row_name));
@@ -246,7 +246,7 @@ fn lock_state(summary: Memo<Option<Summary>>, path: String) -> (AnyView, AnyView
 }
 
 /// A slider whose positions are the columns of the map.
-fn row_chart(map: ContentionMap, name: String, recorded: Memo<Option<ContentionRow>>) -> AnyView {
+fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>) -> AnyView {
     let history = map.history;
     let element = NodeRef::<Div>::new();
     let label = format!("Blocked time of {name}");
@@ -268,7 +268,7 @@ fn row_chart(map: ContentionMap, name: String, recorded: Memo<Option<ContentionR
         cell.into_iter().chain(moment).collect::<Vec<_>>()
     };
     let gaps = move || gap_sides(history.axis(), &history.gaps());
-    let select_under = move |event: &web_sys::MouseEvent| {
+    let select_at_pointer = move |event: &web_sys::MouseEvent| {
         let count = map.column_count();
         if let Some(position) = pointer_position(element, event).filter(|_| count > 0) {
             let column = (position / CHART_WIDTH * count as f64) as usize;
@@ -312,9 +312,9 @@ fn row_chart(map: ContentionMap, name: String, recorded: Memo<Option<ContentionR
             aria-valuenow=move || column.get().unwrap_or(0).to_string()
             aria-valuetext=value_text
             data-testid="map-row"
-            on:pointermove=move |event| select_under(&event)
+            on:pointermove=move |event| select_at_pointer(&event)
             on:click=move |event| {
-                select_under(&event);
+                select_at_pointer(&event);
                 map.open();
             }
             on:keydown=handle_key
@@ -341,7 +341,7 @@ fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Op
     Some([time, if is_gap { "No data.".to_owned() } else { text::blocked_time(blocked) }])
 }
 
-fn cell_note(map: ContentionMap) -> Option<AnyView> {
+fn cell_note(map: MapState) -> Option<AnyView> {
     let cell = map.cell.get()?;
     let [time, blocked] =
         cell_text(map.history, map.history.row(&cell.name).as_ref(), map.column_of(&cell)?)?;

@@ -54,7 +54,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
             view! {
                 {recipe_facts(text::lock_kind(lock.kind), &lock.recipe, lock.confidence)}
                 {(!several_holders.is_empty()).then(|| view! { <span>{several_holders}</span> })}
-                {blocked.map(|blocked| view! { <span title=text::BEHIND_HINT>{blocked}</span> })}
+                {blocked.map(|blocked| view! { <span title=text::TOTAL_BLOCKED_HINT>{blocked}</span> })}
             }
         })
     };

@@ -63,7 +63,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
     Column::new("c-behind right num strong", "Blocked", |lock: Row<Lock>| {
         highlighted(lock, |lock| format_number(u64::from(lock.behind)))
     })
-    .hint(text::BEHIND_HINT),
+    .hint(text::TOTAL_BLOCKED_HINT),
     Column::new("c-wait right", "Longest wait", |lock: Row<Lock>| {
         let since = move || lock.read().as_ref()?.waiting_since;
         elapsed_with_level(since, move || lock_duration_level(lock, WAITING_LONG)).into_any()

@@ -20,7 +20,7 @@ const INITIAL_ZNODES: usize = 20;
 pub(crate) fn session_page(id: String) -> AnyView {
     let router = expect_context::<Router>();
     let Ok(session_id) = id.parse::<SessionId>() else {
-        return view! { <section class="page">{error_state("Session not found", text::NO_ID_BODY)}</section> }
+        return view! { <section class="page">{error_state("Session not found", text::INVALID_SESSION_ID_BODY)}</section> }
             .into_any();
     };
     let view = use_view(move || View::Session { session: session_id });
@@ -91,7 +91,7 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
         <dl class="figures">
             {figure("Expires in", Some(text::EXPIRES_HINT), session_expiry(client))}
             {figure("Timeout", None, text_of(session, timeout))}
-            {figure("Blocked sessions", Some(text::BEHIND_HINT), text_of(session, |session| format_number(u64::from(session.behind))))}
+            {figure("Blocked sessions", Some(text::TOTAL_BLOCKED_HINT), text_of(session, |session| format_number(u64::from(session.behind))))}
             {figure("Ephemerals", None, text_of(session, |session| format_number(u64::from(session.ephemerals))))}
             {figure("Oldest znode", None, elapsed(oldest))}
         </dl>

@@ -54,7 +54,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
     Column::new("c-behind right num", "Blocked sessions", |session: Row<Session>| {
         highlighted(session, |session| format_number(u64::from(session.behind)))
     })
-    .hint(text::BEHIND_HINT)
+    .hint(text::TOTAL_BLOCKED_HINT)
     .narrow("", " blocked"),
     Column::new("c-own right num", "Ephemerals", |session| {
         highlighted(session, |session| format_number(u64::from(session.ephemerals)))

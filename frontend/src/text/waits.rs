@@ -13,8 +13,9 @@ pub const NO_SESSIONS_BODY: &str =
     "Sessions appear here when they create an ephemeral znode, for example to acquire a lock.";
 pub const NO_SESSION_BODY: &str =
     "The session has ended, or it owns no ephemeral znodes and no server reports it.";
-pub const NO_ID_BODY: &str = "Session IDs start with 0x, followed by up to 16 hexadecimal digits.";
-pub const BEHIND_HINT: &str = "All clients that wait, directly or through other locks";
+pub const INVALID_SESSION_ID_BODY: &str =
+    "Session IDs start with 0x, followed by up to 16 hexadecimal digits.";
+pub const TOTAL_BLOCKED_HINT: &str = "All clients that wait, directly or through other locks";
 pub const EXPIRES_HINT: &str = "Time until the session ends if its client sends no heartbeat";
 pub const NOT_CONNECTED_HINT: &str = "No server has a connection of this session. It ends after its timeout.";
 

@@ -98,12 +98,12 @@ fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Dr
         Action::SetData(action) => znodes::set_data(state, action),
         Action::SetAcl(action) => set_acl::set_acl(state, action),
         // The saved znodes are not part of the state, see `plan_restore`.
-        Action::Restore(_) => Err(nothing_kept()),
+        Action::Restore(_) => Err(no_snapshot()),
         Action::Batch(batch) => batch::batch(state, &batch.actions),
     }
 }
 
-fn nothing_kept() -> Refusal {
+fn no_snapshot() -> Refusal {
     Refusal::new(RefusalCode::NothingKept, "this action saved no znodes that could be restored")
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Confidence, LockKind, Member, QueueKind, RecipeNames, ZnodePath};
 
-/// A declared layout: a `[[recipe]]` of the configuration, or the body of a trial.
+/// A declared layout: a `[[recipe]]` of the configuration, or the body of `POST /clusters/C/recipes/try`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -15,8 +15,8 @@ pub struct Declaration {
     pub path: String,
     /// The kind of lock or queue.
     pub kind: DeclaredKind,
-    /// A regular expression for the whole names of the members. They are sorted by the number in the group `sequence`, in a
-    /// priority queue first by that in the group `priority`. Without a number they are sorted by creation.
+    /// A regular expression for the whole names of the members. They are sorted by the number in the group `sequence`.
+    /// Priority queues sort by the group `priority` first. Without a number they are sorted by creation.
     pub members: String,
     /// For a read/write lock: a regular expression for the names of readers.
     #[serde(default)]
@@ -49,7 +49,7 @@ pub enum DeclaredKind {
     Semaphore,
     /// The first member leads.
     Election,
-    /// Members that are present, with nothing to hold.
+    /// Group membership, without holders.
     Group,
     /// Items in the order of their creation.
     Queue,
@@ -81,9 +81,9 @@ pub struct RecipeTrial {
     pub paths: u32,
     /// The number of them that have at least one member, or are empty.
     pub recognised: u32,
-    /// The number of them that belong to a system on which the console never acts without a declaration.
+    /// The number of matches in protected systems.
     pub protected: u32,
-    /// The first ones.
+    /// The first matching directories.
     pub matches: Vec<TrialMatch>,
     /// The declaration in the format of the configuration.
     pub toml: String,

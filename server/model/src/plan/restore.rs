@@ -8,7 +8,7 @@ use zooscope_protocol::{Action, Plan, PlanMessage, QueueKind, Refusal, RefusalCo
 
 use super::items::{check_allowed, queue_with_items};
 use super::protection::check_change;
-use super::{Draft, SavedZnode, expected_znode, identity_guards, not_allowed, nothing_kept, set_acl, target};
+use super::{Draft, SavedZnode, expected_znode, identity_guards, no_snapshot, not_allowed, set_acl, target};
 use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;
 
@@ -46,7 +46,7 @@ pub fn plan_restore(
     let mut saved: Vec<&SavedZnode> = saved.iter().collect();
     // Parents come first.
     saved.sort_by(|a, b| a.path.cmp(&b.path));
-    let first = saved.first().ok_or_else(nothing_kept)?;
+    let first = saved.first().ok_or_else(no_snapshot)?;
     let draft = match restoration {
         Restoration::SetData => set_data(state, first),
         Restoration::SetAcl => set_acl::restore(state, first, &saved),

@@ -23,8 +23,8 @@ const MAX_REMEMBERED_TOKENS: usize = 10_000;
 pub(super) struct LogoutTokens {
     /// When each token was used, by the hash of its id. A token is valid only once.
     used: HashMap<[u8; 32], Instant>,
-    second_started_at: Option<Instant>,
-    checked_in_second: u32,
+    window_start: Option<Instant>,
+    tokens_in_window: u32,
 }
 
 impl Provider {
@@ -43,11 +43,11 @@ impl Provider {
 
     fn check_rate(&self) -> Result<(), Error> {
         let mut tokens = self.logout_tokens.lock();
-        if tokens.second_started_at.is_none_or(|start| start.elapsed() >= Duration::from_secs(1)) {
-            (tokens.second_started_at, tokens.checked_in_second) = (Some(Instant::now()), 0);
+        if tokens.window_start.is_none_or(|start| start.elapsed() >= Duration::from_secs(1)) {
+            (tokens.window_start, tokens.tokens_in_window) = (Some(Instant::now()), 0);
         }
-        tokens.checked_in_second += 1;
-        if tokens.checked_in_second > MAX_TOKENS_PER_SECOND { Err(Error::Busy) } else { Ok(()) }
+        tokens.tokens_in_window += 1;
+        if tokens.tokens_in_window > MAX_TOKENS_PER_SECOND { Err(Error::Busy) } else { Ok(()) }
     }
 
     fn mark_used(&self, id: &str) -> Result<(), Error> {
