@@ -17,7 +17,8 @@ pub const INVALID_SESSION_ID_BODY: &str =
     "Session IDs start with 0x, followed by up to 16 hexadecimal digits.";
 pub const TOTAL_BLOCKED_HINT: &str = "All clients that wait, directly or through other locks";
 pub const EXPIRES_HINT: &str = "Time until the session ends if its client sends no heartbeat";
-pub const NOT_CONNECTED_HINT: &str = "No server has a connection of this session. It ends after its timeout.";
+pub const NOT_CONNECTED_HINT: &str =
+    "This session is not connected to any server. It ends after its timeout.";
 
 // Waits.
 pub const NO_WAITS_BODY: &str = "Clients appear here when they wait for a lock that another client holds.";

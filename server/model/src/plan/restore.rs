@@ -65,7 +65,8 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
         Refusal::new(RefusalCode::Changed, detail)
     })?;
     let stat = znode.stat();
-    let replaced = format!("{} bytes of data are replaced by the old {size}.", stat.data_length);
+    let replaced =
+        format!("The current data ({} bytes) is replaced by the old data ({size} bytes).", stat.data_length);
     Ok(Draft {
         steps: vec![Step::SetData {
             path: path.clone(),
@@ -144,7 +145,7 @@ fn queue_of_deleted<'a>(
     if let Some(path) = candidates.into_iter().flatten().find(|path| state.lock(path).is_some()) {
         return Err(not_allowed(format!(
             "it was a contender of the lock `{path}`. Another client may hold the lock now, so restoring this znode could result in two \
-             holders. Let its program queue again"
+             holders. Its client must acquire the lock again"
         )));
     }
     Ok(queue_with_items(state, directory))
