@@ -1,4 +1,4 @@
-//! The frame around every page, and the choice of the page.
+//! The layout around every page, and the routing.
 
 mod first_look;
 mod freeze;
@@ -147,7 +147,7 @@ fn App() -> impl IntoView {
     }
 }
 
-/// Objects that are shown beside a list have the same component as the list.
+/// A detail page uses the component of its list.
 fn page_view(page: &Page) -> AnyView {
     match page {
         Page::Overview => pages::overview::Overview().into_any(),

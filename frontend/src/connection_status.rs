@@ -17,7 +17,7 @@ pub enum ConnectionStatus {
     },
     /// Milliseconds since the last answer of ZooKeeper.
     Live(u64),
-    /// Milliseconds since the console lost ZooKeeper; `None` while it reads everything again.
+    /// Milliseconds since the console lost ZooKeeper; `None` during the rescan.
     Stale(Option<u64>),
     /// ZooKeeper has lost its quorum.
     ReadOnly,
@@ -85,8 +85,7 @@ impl ConnectionStatus {
 
 const DELAYS_MS: [u32; 6] = [0, 2_000, 5_000, 10_000, 20_000, 30_000];
 
-/// Delay before attempt number `attempt`, counted from the last working connection. `random` (0 to 1) spreads the
-/// browsers that a restarted server disconnects at the same moment.
+/// Exponential backoff. The jitter `random` (0 to 1) keeps browsers from reconnecting all at once after a restart.
 pub fn reconnect_delay_ms(attempt: usize, random: f64) -> u32 {
     let step = DELAYS_MS[attempt.min(DELAYS_MS.len() - 1)];
     let random = random.clamp(0.0, 1.0);

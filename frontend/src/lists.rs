@@ -1,4 +1,4 @@
-//! Which rows of a list are shown, and in which order.
+//! Filtering, ordering and scrolling of lists, independent of the browser.
 
 mod event_filter;
 mod highlight;

@@ -1,4 +1,4 @@
-//! The program of the site. It runs in a browser; `cargo bundle` builds it.
+//! The entry point of the site. `cargo bundle` builds it.
 
 #[cfg(target_arch = "wasm32")]
 fn main() {

@@ -1,4 +1,4 @@
-//! Charts over time: their range, their shapes, and what they show of a lock.
+//! The geometry of time charts: ranges, shapes and lock timelines.
 //!
 //! Shapes are drawn in a box of 1000 × 20 units, which the page stretches.
 

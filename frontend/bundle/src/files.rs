@@ -64,14 +64,14 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The size of the site in bytes, as it is and compressed with brotli.
+/// The size of the site in bytes, raw and with brotli.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sizes {
     pub(crate) plain: usize,
     pub(crate) brotli: usize,
 }
 
-/// Writes `.br` and `.gz` copies of the files that become smaller by it, so that the server never compresses.
+/// Precompresses files to `.br` and `.gz` if that saves space. The server never compresses.
 pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result<Sizes> {
     let mut sizes = Sizes::default();
     for path in list_files(directory)? {

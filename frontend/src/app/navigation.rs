@@ -1,4 +1,4 @@
-//! The navigation.
+//! The sidebar with links to the pages.
 
 use leptos::prelude::*;
 use zooscope_protocol::View;

@@ -16,7 +16,7 @@ use crate::state::{CHART_SPANS, History, Stream, utc_offset_minutes};
 use crate::text;
 use crate::timeline::{Shape, frame, gap_sides, total_shape};
 
-/// The page follows the scrubber when it has stopped for this long.
+/// The debounce delay of the scrubber.
 const DRAG_PAUSE: Duration = Duration::from_millis(120);
 const AXIS_LABELS: i64 = 9;
 
@@ -32,7 +32,7 @@ pub(crate) fn TimeBar() -> impl IntoView {
     })
 }
 
-/// For pages that have no past.
+/// For pages that cannot be rewound.
 fn live_page_note() -> AnyView {
     let router = expect_context::<Router>();
     let moment = move || {

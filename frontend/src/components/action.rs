@@ -59,8 +59,7 @@ pub(crate) const RESTORE_VALUE: ActionButton =
 pub(crate) const EDIT: ActionButton =
     ActionButton { shortcut: Some("e"), ..ActionButton::new("Edit", "Saving…", "edit-button", "set_data") };
 
-/// Its tooltip says why it is disabled. The permissions for the lock or queue at `path` apply. The button is working
-/// while an action on the znode `target` is executed.
+/// Checks the permissions at `path`, and explains a denial in its tooltip. It is busy while an action on `target` runs.
 pub(crate) fn action_button(
     button: ActionButton,
     path: impl Fn() -> Option<ZnodePath> + Send + Sync + 'static,

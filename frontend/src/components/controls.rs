@@ -127,7 +127,7 @@ pub(crate) fn guarded_button(
     view! { <span class="action" title=move || reason.get()>{button}</span> }.into_any()
 }
 
-/// An entry of a menu, with the reason why it is disabled.
+/// A disabled entry shows the reason.
 pub(crate) fn menu_choice(
     testid: &'static str,
     label: &'static str,

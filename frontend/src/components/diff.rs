@@ -82,7 +82,7 @@ fn number_lines(lines: Vec<DiffLine>) -> Vec<NumberedLine> {
     lines.into_iter().map(number).collect()
 }
 
-/// The lines to fold of a part of a text.
+/// The range of unchanged lines to fold.
 pub(crate) fn folded_range(kind: DiffKind, length: usize, is_first: bool, is_last: bool) -> Range<usize> {
     let folded = match kind {
         DiffKind::Same => {
@@ -115,7 +115,7 @@ fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
     )
 }
 
-/// Differences that no line shows.
+/// Reports changed line endings, which the diff cannot show.
 fn line_end_note(before: &str, after: &str) -> Option<&'static str> {
     let ends = |text: &str| (text.contains("\r\n"), text.ends_with('\n'));
     match (ends(before), ends(after)) {

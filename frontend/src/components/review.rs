@@ -68,7 +68,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             _ => {}
         }
     };
-    // Plan a refused action in another way. Nothing is executed yet.
+    // Offer an alternative to a refused action. It only makes a new plan.
     let alternative = move || match review.get_value() {
         Review { cluster, subject, action: Action::GiveBack(action), seen } => {
             let action = Action::GiveBack(GiveBack { force: true, ..action });

@@ -13,7 +13,7 @@ fn percent(position: f64) -> String {
     format!("{:.3}%", position / CHART_WIDTH * 100.0)
 }
 
-/// The pattern of times without data. It must be in the page once.
+/// The SVG pattern for gaps in the recording. Include it once per page.
 pub(crate) fn hatch_pattern() -> AnyView {
     view! {
         <svg class="hatch-pattern" width="0" height="0" aria-hidden="true">

@@ -6,7 +6,7 @@ use crate::format::escape_invisible;
 
 /// Texts with more differences are shown as replaced, because the search takes quadratic time.
 const MAX_EDITS: usize = 1_000;
-/// Deeper members of JSON get the same indentation. With a million levels, more would fill the memory.
+/// Bounds the memory for deeply nested JSON.
 const MAX_INDENTATION: usize = 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,7 +98,7 @@ impl MergeRegion {
     }
 }
 
-/// The texts of the regions, joined, are the three versions.
+/// A three-way merge. The regions cover all three texts, in order.
 pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion> {
     let texts = [original, theirs, yours].map(split_lines);
     let [original, theirs, yours] = &texts;
@@ -135,8 +135,7 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
     regions
 }
 
-/// The lines that both texts contain, and those that were replaced one by one. So changes of neighbouring lines can be
-/// merged.
+/// Pairs common lines and 1:1 replacements, so that adjacent changes can be merged.
 fn paired_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
     let mut pairs = Vec::new();
     let (mut next_before, mut next_after) = (0, 0);
@@ -243,7 +242,7 @@ fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
 
 /// The algorithm of Myers, “An O(ND) difference algorithm and its variations” (1986).
 fn common_lines_between(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
-    // `reached[edits][removed]` is how many lines of `before` so many edits can cover, if `removed` of them remove a line.
+    // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which `removed` are removals.
     let mut reached: Vec<Vec<usize>> = Vec::new();
     for edits in 0..=MAX_EDITS {
         let mut row = Vec::with_capacity(edits + 1);
@@ -266,7 +265,7 @@ fn common_lines_between(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> 
     Vec::new()
 }
 
-/// The first line of `before` behind the last edit, which either added a line or removed one.
+/// The position in `before` after the last edit.
 fn after_edit(previous: Option<&Vec<usize>>, removed: usize) -> usize {
     let Some(previous) = previous else { return 0 };
     let by_adding = previous.get(removed).copied();

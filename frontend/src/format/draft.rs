@@ -10,7 +10,7 @@ use crate::format::{MergeRegion, RegionText, format_size, merge_lines};
 pub enum Encoding {
     /// UTF-8 with uniform line ends. Browsers replace all line ends in text fields by LF.
     Text { has_bom: bool, is_crlf: bool },
-    /// For everything that a text field would change.
+    /// For data that a text field would corrupt.
     Base64,
 }
 

@@ -15,7 +15,7 @@ pub const MAX_ENTERING_ROWS: usize = 4;
 #[derive(Clone, Debug)]
 pub struct OrderInput<'a, K, S> {
     pub keys: &'a [K],
-    /// Rows of another source are shown in their new order immediately.
+    /// If the source changes, the rows are reordered immediately.
     pub source: S,
     pub paused: bool,
     pub visible: Range<usize>,

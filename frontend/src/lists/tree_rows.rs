@@ -75,7 +75,7 @@ impl Row {
         self.name.as_ref().map(|name| join_path(&self.parent, name))
     }
 
-    /// The path. Paths contain no `\0`, so the key of a row that is not loaded is never one.
+    /// The path, or a placeholder for an unloaded row. Placeholders contain `\0`, so they never equal a path.
     pub fn key(&self) -> String {
         self.path().unwrap_or_else(|| format!("{}\0{}", self.parent, self.index))
     }
@@ -176,7 +176,7 @@ impl TreeRows {
     }
 }
 
-/// Where the loaded part should start to include the visible rows; `None` if it does already.
+/// The start of a window that includes the visible rows; `None` if the current one does.
 pub fn next_window_start(shown: &Range<usize>, start: usize, limit: usize, total: usize) -> Option<usize> {
     if total <= limit && start == 0 {
         return None;

@@ -45,7 +45,7 @@ pub(crate) fn Approvals() -> impl IntoView {
     let user = expect_context::<CurrentUser>();
     let router = expect_context::<Router>();
     let requests = Memo::new(move |_| user.approvals());
-    // Render each card only once, because it keeps what the user has typed.
+    // Render each card only once, to keep the user's input.
     let all = move || requests.get().and_then(Result::ok).into_iter().flatten();
     let ids = move |group: Group| {
         let is_in_group = move |request: &ApprovalBody| Group::of(user, request) == group;

@@ -57,7 +57,7 @@ struct AuditLog {
     entries: Vec<AuditEntry>,
     /// The query that returned these entries.
     filters: String,
-    /// Number from which older entries are loaded.
+    /// The cursor for older entries.
     next: Option<u64>,
     ready: bool,
     loading_older: bool,

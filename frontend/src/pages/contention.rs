@@ -26,7 +26,7 @@ const MAX_ROWS: usize = 10;
 const AXIS_LABELS: i64 = 9;
 /// The number of contenders to load for finding the busiest moment of a cell.
 const MAX_CONTENDERS: usize = 1_000;
-/// The server adds waits to the column in which it saves them.
+/// A wait is counted when it is saved, up to this much later.
 const MAX_SAVE_DELAY_MS: i64 = 15_000;
 
 /// A row and a column of the map.
@@ -121,7 +121,7 @@ pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
     .into_any()
 }
 
-/// Locks that are important now come first, then those that were contended.
+/// The current top locks come first, then those that were contended earlier.
 fn row_names(summary: Memo<Option<Summary>>, history: History) -> Vec<(ContentionBy, String)> {
     let by = history.by.get();
     let mut names: Vec<String> = match summary.read().as_ref() {
@@ -332,7 +332,7 @@ fn focus_row(element: NodeRef<Div>, forward: bool) {
     set_focus(row.and_then(|row| sibling(&row, forward)?.query_selector(".row-chart").ok()?));
 }
 
-/// The time of a column, and what happened in it.
+/// Describes the time range and the waits of a cell.
 fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Option<[String; 2]> {
     let range = history.column(column)?;
     let blocked = row.and_then(|row| row.columns.get(column).copied()).unwrap_or(0);

@@ -231,7 +231,7 @@ fn incident_tools(incident: &Incident, list: IncidentList) -> AnyView {
     .into_any()
 }
 
-/// The subject of an incident, live or in the middle of its time.
+/// Links to the subject: live for an open incident, otherwise at its midpoint.
 fn incident_route(incident: &Incident, router: Router) -> Route {
     let page = match &incident.about {
         FindingSubject::Lock(path) => Page::Lock(path.to_string()),

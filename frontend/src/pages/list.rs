@@ -1,5 +1,4 @@
-//! The columns of all lists, and lists whose rows open a page beside them. A new column needs only an entry in the
-//! list's `COLUMNS`.
+//! Tables and list pages with a detail pane. A new column needs only an entry in the list's `COLUMNS`.
 
 use std::hash::Hash;
 
@@ -23,7 +22,7 @@ pub(crate) const MAX_ROWS: u32 = View::MAX_ROWS;
 /// The current data of a row. A row that leaves the list keeps its last data.
 pub(crate) type Row<T> = Memo<Option<T>>;
 
-/// Its cells read `R`: a row that never changes, or a signal.
+/// `R` is the row: a plain value or a signal.
 pub(crate) struct Column<R: 'static> {
     /// With `fill` the column takes a share of the remaining width. `lists.css` has special widths.
     class: &'static str,

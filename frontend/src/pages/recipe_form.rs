@@ -1,4 +1,4 @@
-//! The form that declares a recipe. The server shows what it would detect while the user types.
+//! The form that declares a recipe, with a live preview of its matches.
 
 use std::time::Duration;
 
@@ -138,7 +138,7 @@ enum TrialState {
     Refused(String),
 }
 
-/// Each of `existing_names` says whether its recipe was saved in the console.
+/// The flag in `existing_names` is true for recipes that were saved in the console.
 pub(crate) fn recipe_form(
     form: RecipeForm,
     existing_names: Memo<Vec<(String, bool)>>,

@@ -95,7 +95,7 @@ pub(crate) fn Sessions() -> impl IntoView {
     list_page(list, data, ().into_any(), notes.into_any(), session_page)
 }
 
-/// The path of a single lock, otherwise also the number of others.
+/// The first path, and the number of further locks.
 fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> AnyView {
     let paths =
         Memo::new(move |_| session.read().as_ref().map(|session| locks(session).clone()).unwrap_or_default());

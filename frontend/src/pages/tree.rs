@@ -189,7 +189,7 @@ fn filtered_directory(tree: TreeState) -> Memo<Option<String>> {
     directory
 }
 
-/// The result of the filter, and why the order is not the requested one.
+/// Reports the number of matches, and a fallback to sorting by name.
 fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyView> {
     let directory = listing.filtered.as_deref()?;
     let total = directories.with(directory, |list| list.total)?;
@@ -228,7 +228,7 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
     });
 }
 
-/// The selected row or the first one. While neither is rendered, one in the middle.
+/// The selected row or the first one. Falls back to a middle row if neither is rendered.
 fn tab_stop(rows: &TreeRows, selected: &Option<String>, handle: ListHandle) -> String {
     let range = handle.range.get();
     let is_rendered = |path: &&str| rows.position(path).is_some_and(|index| range.contains(&index));

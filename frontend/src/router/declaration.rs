@@ -1,4 +1,4 @@
-//! Links from a lock that was detected as likely to the Recipes page, with its layout filled in.
+//! Links a lock with the confidence `likely` to a prefilled recipe form.
 
 use zooscope_protocol::{Confidence, Lock, LockKind, Member};
 

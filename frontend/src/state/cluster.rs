@@ -12,7 +12,7 @@ use crate::text;
 pub(crate) struct ClusterState {
     pub(crate) status: Memo<ConnectionStatus>,
     pub(crate) info: Memo<Option<ClusterInfo>>,
-    /// Whether nothing was loaded yet.
+    /// Whether the mirror has no tree yet.
     pub(crate) unavailable: Memo<bool>,
     /// Why actions are disabled; `None` if they are enabled.
     pub(crate) disabled_reason: Memo<Option<String>>,

@@ -143,7 +143,7 @@ impl History {
         self.map.with(|map| map.as_ref()?.rows.iter().find(|row| row.name == name).cloned())
     }
 
-    /// The time of one column of the map, without the future. Reactive.
+    /// The time range of a column, clipped to the present. Reactive.
     pub(crate) fn column(self, index: usize) -> Option<TimeRange> {
         let now = untrack(|| self.clock.present());
         self.map.with(|map| {

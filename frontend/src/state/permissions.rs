@@ -1,4 +1,4 @@
-//! Caches what the user may do at each path.
+//! Caches the user's permissions by path.
 
 use std::collections::{HashMap, VecDeque};
 

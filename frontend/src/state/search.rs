@@ -19,7 +19,7 @@ pub(crate) struct ZnodeSearch {
     query: Memo<(String, String)>,
     /// The search pauses after this many matches.
     limit: usize,
-    /// All pages so far as one.
+    /// The merged results of all pages so far.
     pub(crate) found: RwSignal<SearchPage>,
     pub(crate) is_running: RwSignal<bool>,
     /// Whether the search has paused before its end. It stays true until the next pause.

@@ -371,7 +371,7 @@ pub(crate) struct ViewHandle {
     unavailable: Option<Memo<bool>>,
 }
 
-/// The context that tells views whether the first scan is still missing.
+/// Tells views that the first scan has not finished.
 #[derive(Clone, Copy)]
 pub(super) struct ClusterUnavailable(pub(super) Memo<bool>);
 
@@ -453,7 +453,7 @@ impl ViewHandle {
         Memo::new(move |_| self.read(&part).unwrap_or_default())
     }
 
-    /// Identifies the shown list. A different limit does not make it another one.
+    /// Identifies the shown list, ignoring its limit.
     pub(crate) fn source(self) -> Option<(String, View)> {
         let shown = self.shown_id.get()?;
         self.stream.inner.with_value(|inner| {

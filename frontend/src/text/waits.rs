@@ -139,7 +139,7 @@ pub fn finding_count(code: &str, count: u32) -> String {
     many(count, one, several)
 }
 
-/// A short form of the sentence above the list.
+/// The short label of a finding.
 pub fn short_finding(code: &str) -> String {
     let label = match code {
         "deadlock" => "in a deadlock",

@@ -5,8 +5,7 @@ use crate::timeline::{Shape, columns};
 /// The classes of the levels, the lowest first.
 pub const LEVEL_CLASSES: [&str; 4] = ["heat-1", "heat-2", "heat-3", "heat-4"];
 
-/// The blocked time of a column at which each level but the first starts. They correspond to 0.5, 2 and 10 waiting
-/// clients on average.
+/// The lower bound of each level after the first: 0.5, 2 and 10 waiting clients on average.
 pub fn level_bounds(column_ms: u64) -> [u64; 3] {
     [column_ms / 2, column_ms * 2, column_ms * 10]
 }

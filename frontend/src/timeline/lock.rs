@@ -19,7 +19,7 @@ pub struct Lane {
     pub holds: Vec<Span>,
 }
 
-/// The hold during which clients waited the longest in total.
+/// The hold that caused the most total waiting time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorstHold {
     pub client: String,
@@ -99,7 +99,7 @@ pub fn holds(timeline: &LockTimeline, now: Timestamp) -> Vec<Span> {
     holds
 }
 
-/// The sides of the bars that have room for a name, and the names of their holders.
+/// The edges and holder names of the bars that are wide enough for a label.
 pub fn hold_names(timeline: &LockTimeline, range: TimeRange, now: Timestamp) -> Vec<((f64, f64), String)> {
     const MIN_WIDTH: f64 = 90.0;
     let bar = |contender: &RecordedContender| {
@@ -153,7 +153,7 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
     Some(moment)
 }
 
-/// The middle of the longest time in which the most clients waited. `None` if no client waited.
+/// The midpoint of the longest peak of waiters. `None` if no client waited.
 pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timestamp> {
     let range = (timeline.from, timeline.to.min(now));
     let waits = timeline.contenders.iter().map(|contender| wait(contender, now));

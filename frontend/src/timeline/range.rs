@@ -43,12 +43,12 @@ impl TimeRange {
         Self { from: Timestamp(to.0 - span_ms), to }
     }
 
-    /// The newest range with `at` in its middle, or as close to it as possible.
+    /// Centres the range on `at` without extending it into the future.
     pub fn around(at: Timestamp, span_ms: i64, now: Timestamp) -> Self {
         Self::ending_at(Timestamp(at.0 + span_ms / 2).min(now), span_ms)
     }
 
-    /// The newest range if it contains `at`. Otherwise the range before stays until `at` leaves it.
+    /// Prefers the newest range. Otherwise keeps the previous range while it contains `at`.
     pub fn following(before: Option<&Self>, at: Timestamp, span_ms: i64, now: Timestamp) -> Self {
         let latest = Self::ending_at(now, span_ms);
         if latest.from <= at {

@@ -64,8 +64,7 @@ struct Grouping<'a> {
 }
 
 impl<'a> Grouping<'a> {
-    /// Returns the edges of a session that only queues: it waits for one session, and at most one waits for it, at
-    /// the same lock.
+    /// The edges of a session in a simple chain: one blocker and at most one waiter, at the same lock.
     fn chain_link(&self, session: SessionId) -> Option<(&'a WaitEdge, Option<&'a WaitEdge>)> {
         let [before] = self.waits.get(&session)?.as_slice() else { return None };
         match self.blocks.get(&session).map_or(&[][..], Vec::as_slice) {

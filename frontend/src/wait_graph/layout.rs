@@ -42,8 +42,7 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     }
 }
 
-/// Returns all nodes as they are found, the same with all blockers before their waiters, and the edges that close a
-/// cycle.
+/// Returns the nodes in preorder and in topological order, and the back edges.
 fn depth_first<'a>(
     diagram: &'a Diagram,
     next: &OutgoingEdges<'a>,

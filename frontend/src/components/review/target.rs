@@ -75,8 +75,7 @@ pub(crate) fn replan_on_change(
     target
 }
 
-/// Whether the target was deleted or replaced. Items are not checked, because the server finds them under their new
-/// znode.
+/// Whether the target was deleted or replaced. Items are exempt, because the server follows them to their new znodes.
 fn is_target_gone(target: ViewHandle, review: &Review) -> bool {
     if matches!(review.action, Action::Requeue(_) | Action::DeadLetter(_) | Action::Delete(_)) {
         return false;

@@ -1,4 +1,4 @@
-//! Removes compression and the framing of programs, one layer after the other.
+//! Unwraps compression and serialization formats, layer by layer.
 
 use miniz_oxide::inflate::TINFLStatus;
 use miniz_oxide::inflate::core::inflate_flags::{
@@ -9,7 +9,7 @@ use zooscope_protocol::Item;
 
 use super::ZnodeData;
 
-/// A small znode could contain gigabytes.
+/// Protects against decompression bombs.
 const MAX_DECOMPRESSED_BYTES: usize = 8 * 1024 * 1024;
 const MAX_LAYERS: usize = 4;
 
@@ -36,10 +36,10 @@ impl ZnodeData {
     }
 }
 
-/// Returns the name of the outermost layer, and the data in it. The last value is whether there is more.
+/// Returns the name of the outermost layer, its payload, and whether the payload is truncated.
 fn remove_layer(data: &[u8], truncated: bool) -> Option<(&'static str, Vec<u8>, bool)> {
     if let Some(deflated) = without_gzip_header(data) {
-        // Behind the data are its checksum and length. There may be more after them.
+        // The checksum and the length follow the compressed data.
         const TRAILER_BYTES: usize = 8;
         let (bytes, is_cut, rest) = inflate(deflated, 0, truncated)?;
         return Some(("gzip", bytes, is_cut || rest > TRAILER_BYTES));

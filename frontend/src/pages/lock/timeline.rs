@@ -31,7 +31,7 @@ const PAN_SHARE: f64 = 0.5;
 /// How far the arrow keys move the selected time.
 const KEY_SHARE: f64 = 0.01;
 const AXIS_LABELS: i64 = 7;
-/// Waits for the end of a movement.
+/// The debounce delay for panning and zooming.
 const LOAD_DELAY: Duration = Duration::from_millis(150);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -95,7 +95,7 @@ struct TimelineState {
     range: RwSignal<TimeRange>,
     /// The selected time. `None` for the newest.
     cursor: RwSignal<Option<Timestamp>>,
-    /// With the time of its arrival. Contenders that still exist end there.
+    /// The timeline and the time of the response. Bars of current contenders end at that time.
     loaded: RwSignal<Option<(LockTimeline, Timestamp)>>,
     error: RwSignal<Option<String>>,
     running_requests: StoredValue<usize>,

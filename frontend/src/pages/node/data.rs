@@ -1,4 +1,4 @@
-//! The data of a znode, decoded and in a format of choice.
+//! The decoded data of a znode, in the selected format.
 
 use leptos::prelude::*;
 use zooscope_protocol::Node;

@@ -128,7 +128,7 @@ fn change(node: Option<&Node>, before: &ZnodeValue, after: &ZnodeValue, is_selec
     .into_any()
 }
 
-/// The same part of both values, if one of them is incomplete.
+/// Truncates both values to the same length if one is incomplete.
 fn comparable_data(before: &ZnodeValue, after: &ZnodeValue) -> [Vec<u8>; 2] {
     let incomplete = [before, after].into_iter().filter(|value| !value.complete);
     let known = incomplete.map(|value| value.data.0.len()).min();

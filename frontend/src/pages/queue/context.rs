@@ -44,8 +44,7 @@ impl QueueContext {
         self.view.read(find).flatten()
     }
 
-    /// Items that keep returning can be changed while a consumer has them, even under another znode: the server
-    /// follows them.
+    /// Actions on a returning item stay enabled while it is taken or requeued, because the server follows it.
     pub(crate) fn actionable_item(self, item: Memo<Option<Item>>) -> Memo<Option<Item>> {
         let is_returning = move |name: Option<&str>| {
             self.queue.with(|queue| {

@@ -80,7 +80,7 @@ impl OpenDirectories {
         }
     }
 
-    /// Opens the directories above a znode, each where its part of the path is.
+    /// Opens the ancestors of a znode, and loads the windows that contain its path.
     pub(super) fn reveal(self, path: &str) {
         let mut paths = ancestors(path);
         paths.push(path.to_owned());
@@ -99,7 +99,7 @@ impl OpenDirectories {
         });
     }
 
-    /// Loads the directories again whose order or filter has changed.
+    /// Reloads the directories whose order or filter has changed.
     pub(super) fn set_listing(self, listing: Listing) {
         let before = self.listing.get_untracked();
         self.listing.set(listing.clone());

@@ -1,4 +1,4 @@
-//! The original, their and your version beside each other. The user chooses where both sides changed the same lines.
+//! Shows a three-way merge side by side. The user resolves each conflict.
 
 use leptos::prelude::*;
 use zooscope_protocol::Node;
