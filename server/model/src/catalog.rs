@@ -1,4 +1,4 @@
-//! The catalogue: the locks and queues of a tree. An update costs only as much as the tree has changed.
+//! The catalogue: the locks and queues of a tree. The cost of an update is proportional to the change.
 //!
 //! Invariant: an updated catalogue equals one that is built from scratch.
 
@@ -40,7 +40,6 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Builds the catalogue of a tree.
     pub fn of(tree: &Tree, declarations: Arc<Declarations>) -> Self {
         let (mut catalog, directories) = Self::indexed(tree, declarations);
         catalog.detect_at(tree, &directories);
@@ -181,7 +180,7 @@ impl Catalog {
         Directory::at(tree, &self.member_indexes, path)
     }
 
-    /// Updates the index of a directory in which the children of these names may have changed.
+    /// Updates a directory's index for the given children.
     fn update_members(
         &mut self,
         before: Option<&Znode>,

@@ -99,7 +99,7 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     Some(Finding::new("list_size", severity, subject, sentence, vec![path.clone()]))
 }
 
-/// A child that is not an item, and what the consumers do with it.
+/// Reports a child that is not an item, with its effect on consumers.
 pub(crate) fn foreign_item(queue: &Directory<'_>, items: &ZnodePath, kind: MemberKind) -> Option<Finding> {
     let (count, name) = queue.other(items)?.foreign_children(&[kind])?;
     let subject = FindingSubject::Queue(queue.path.clone());

@@ -61,7 +61,7 @@ pub(crate) struct QueueFlow {
     pub(crate) in_rate: Option<f64>,
     pub(crate) out_rate: Option<f64>,
     pub(crate) trend: Vec<u32>,
-    /// The start of the current period in which it has items and none leaves.
+    /// When items stopped leaving the non-empty queue.
     pub(crate) stalled_since: Option<Timestamp>,
     head: Option<HeadItem>,
 }
@@ -203,7 +203,7 @@ impl History {
     }
 }
 
-/// The pending lease of a Curator semaphore if another one was returned since it was created: then it should have been granted.
+/// A pending Curator lease that should have been granted, because another lease was returned after its creation.
 fn stalled_lease(directory: &Directory<'_>, lock: &DetectedLock, since: Timestamp) -> Option<StalledLease> {
     if lock.rule != HolderRule::CuratorSemaphore {
         return None;

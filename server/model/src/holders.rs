@@ -24,7 +24,7 @@ pub(crate) enum HolderRule {
     FirstOfSeveral,
     /// The readers before the first writer hold, or that writer alone.
     ReadWrite { members: MemberKind, readers: ReaderRule },
-    /// The first few members hold.
+    /// The first `capacity` members hold.
     FirstFew { members: MemberKind, capacity: u32 },
     /// All members hold.
     All(MemberKind),
@@ -38,7 +38,7 @@ pub(crate) enum HolderRule {
     CuratorSemaphore,
     /// The znode itself is the lock: its creator holds. Waiters create no znodes, only watches.
     Znode { mode: LockMode },
-    /// The same for the child of this name.
+    /// Like `Znode`, for the child with this name.
     Child { name: &'static str, mode: LockMode },
 }
 
@@ -111,7 +111,7 @@ impl HolderRule {
             Self::First { .. } | Self::FirstOfSeveral | Self::Znode { .. } | Self::Child { .. } => Some(1),
             Self::FirstFew { capacity, .. } => Some(*capacity),
             Self::KazooSemaphore => kazoo_limit(directory.znode),
-            // It is not stored. It is only known while a lease is pending: then all others are taken.
+            // Curator does not store the capacity. A pending lease reveals it, because all other leases are then held.
             Self::CuratorSemaphore => {
                 let first = self.waiters(directory, 1).pop()?;
                 let held_by = self.counts(directory).held_by;
@@ -165,7 +165,7 @@ impl HolderRule {
         )
     }
 
-    /// Whether each waiter is known to watch the one that it waits for, with a watch that servers list.
+    /// Whether each waiter sets a watch on its predecessor that the servers can list.
     pub(crate) fn watches_predecessor(&self) -> bool {
         match self {
             Self::First { members, .. } | Self::ReadWrite { members, .. } => members.watches_predecessor(),
@@ -212,8 +212,7 @@ impl HolderRule {
     }
 }
 
-/// The kinds of members that contend together where several libraries use one directory: Curator sorts all children by what
-/// follows `lock-`, go-zookeeper by the number after it, and zookeeper-client's names have the same shape.
+/// The kinds that can share one lock directory. Curator, go-zookeeper and zookeeper-client all put the number after `lock-`.
 fn mixed_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
     let has_lock_names = |kind: &MemberKind| {
         let first = directory.members(*kind).and_then(Members::first);
@@ -234,7 +233,7 @@ pub(crate) fn describe_member(member: &Member) -> String {
     }
 }
 
-/// A znode that is a lock by itself.
+/// A lock that consists of one znode.
 struct SingleZnode(Member);
 
 impl Contenders for SingleZnode {

@@ -216,8 +216,7 @@ impl Members {
         put(&mut self.ordered, position, add);
     }
 
-    /// The number of readers from one position up to another. While contenders acquire in their order, each reader is counted only once:
-    /// when the writer before it leaves.
+    /// Counts the readers between two positions. The cost is amortized: a reader is counted once, when the writer before it leaves.
     fn count_readers(&self, from: Option<&Position>, to: Option<&Position>) -> usize {
         let positions: Box<dyn Iterator<Item = &Position>> = match (from, to) {
             (None, None) if self.first().is_none_or(|first| first.mode != LockMode::Read) => return 0,

@@ -1,4 +1,4 @@
-//! Plans: exactly what an action would do in a state of the cluster, or why it is refused.
+//! Computes the exact steps of an action from the state of the cluster, or refuses it.
 //!
 //! The digest of a plan covers its steps and guards, but not its warnings and effects, such as the next holder. Those may change while the
 //! operator reads the plan.
@@ -45,7 +45,7 @@ pub use subtree::{CheckedTree, TreeLimit, deletable_tree};
 
 use items::TakenPolicy;
 
-/// A znode as it was before an action, as far as a plan needs it.
+/// The metadata of a znode before an action changed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SavedZnode {
     pub path: ZnodePath,
@@ -63,7 +63,7 @@ pub fn plan(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan
     Ok(draft(state, action, TakenPolicy::Refuse)?.finish(cluster, action))
 }
 
-/// Plans an action that may wait. If its item keeps coming back, the action applies to the item's znode at the time of the execution.
+/// Plans an action that follows a returning item to its znode at execution time.
 pub fn plan_following(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
     let Some(following) = returning_item::follow(state, action)? else { return plan(state, cluster, action) };
     let mut draft = draft(state, &following.action, TakenPolicy::Wait)?;
@@ -174,7 +174,7 @@ fn digest(input: &impl Serialize) -> String {
     hex::encode(Sha256::digest(serde_json::to_vec(input).unwrap_or_default()))
 }
 
-/// The znode of a target, if it is still the one that was seen.
+/// Fails if the target has changed since the operator saw it.
 fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Znode, Refusal> {
     let znode = state.tree.get(&target.path).ok_or_else(|| {
         let detail = format!("the znode `{}` no longer exists, so there is nothing to do", target.path);
@@ -201,7 +201,7 @@ fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Zno
     }
 }
 
-/// A target that is the current znode at a path.
+/// The current znode at a path, as a target.
 pub(crate) fn target(path: ZnodePath, znode: &Znode) -> Target {
     let stat = znode.stat();
     Target { path, czxid: stat.czxid, version: stat.version, session: stat.owner() }

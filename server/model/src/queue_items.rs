@@ -171,7 +171,7 @@ impl<'a> QueueItems<'a> {
         self.queue.kind == QueueKind::Id
     }
 
-    /// The order of these texts is the order of the items.
+    /// A sort key in queue order.
     fn rank(&self, position: &Position) -> String {
         let number = position.sequence.cast_unsigned() ^ (1 << 31);
         if self.is_by_number() {

@@ -149,7 +149,7 @@ enum Structure {
     Queue(QueueKind, QueueLayout),
 }
 
-/// Where the items of a queue are, and the marks of the items that consumers have taken.
+/// The location of a queue's items and of its consumers' claims.
 #[derive(Clone, Copy)]
 enum QueueLayout {
     /// The items are the children of this kind. There are no marks.
@@ -162,7 +162,7 @@ enum QueueLayout {
     TaskFlow,
 }
 
-/// Znodes beside the directory that show which system it belongs to.
+/// Siblings that identify the system that owns a directory.
 enum Siblings {
     AllOf(&'static [&'static str]),
     AnyOf(&'static [&'static str]),
@@ -362,7 +362,6 @@ pub(crate) fn may_be_single_lock(path: &ZnodePath, znode: &Znode) -> bool {
     is_single_lock_name(path.name()) || is_single_lock(znode)
 }
 
-/// Whether the data of a znode shows that it is a lock.
 fn is_single_lock(znode: &Znode) -> bool {
     znode.is_ephemeral() && (is_symfony_token(znode.data()) || clients::is_k3zkutil_lock(znode))
 }

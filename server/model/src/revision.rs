@@ -144,7 +144,7 @@ impl Revision {
         });
     }
 
-    /// Whether the wait analysis was computed and does not change by time alone.
+    /// Whether the wait analysis is computed and independent of the time.
     fn is_wait_analysis_final(&self) -> bool {
         let analysis = self.wait_analysis.get();
         analysis.is_some_and(|analysis| analysis.deadlocks().all(|deadlock| deadlock.confirmed))

@@ -1,4 +1,4 @@
-//! Searches the znodes of a tree, page by page. Only matches get a path.
+//! Searches the znodes of a tree, page by page. Paths are built only for matches.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -30,7 +30,7 @@ pub struct SearchQueryError {
     reason: String,
 }
 
-/// Compares a number of a znode with a limit.
+/// Compares a numeric property of a znode with a limit.
 #[derive(Debug, Clone)]
 struct Condition {
     number: fn(&Znode, Timestamp) -> u64,

@@ -122,16 +122,15 @@ impl ClusterState {
         queues.map(|(path, queue)| (path, queue.as_ref()))
     }
 
-    /// The lock in whose directory a znode is, or in the directory of one of its parts.
+    /// The lock whose directory or inner directory contains a znode.
     pub(crate) fn lock_around(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock)> {
         let parent = path.parent()?;
         let lock = |path: ZnodePath| self.catalog.locks.get(&path).map(|lock| (path, lock.as_ref()));
         lock(parent.clone()).or_else(|| lock(outer_directory(&parent)?))
     }
 
-    /// The lock of which a znode may be a contender, by its path.
+    /// Like [`Self::lock_around`], but also finds single-znode locks.
     pub(crate) fn lock_of(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock)> {
-        // A znode that is a lock by itself is its own holder.
         let own = self.catalog.locks.get(path).filter(|lock| matches!(lock.rule, HolderRule::Znode { .. }));
         own.map(|lock| (path.clone(), lock.as_ref())).or_else(|| self.lock_around(path))
     }
@@ -152,7 +151,6 @@ impl ClusterState {
         time.millis_until(self.at) / 1_000
     }
 
-    /// Whether a session owns an ephemeral znode.
     pub fn owns_znodes(&self, session: SessionId) -> bool {
         self.catalog.ephemerals.count(session) > 0
     }

@@ -49,7 +49,7 @@ struct Descendants {
     bytes: u64,
 }
 
-/// A child. It equals another only if it is the same allocation, which makes the comparison of two trees cheap.
+/// Compares by pointer, which makes diffing two trees cheap.
 #[derive(Debug, Clone)]
 pub(crate) struct Child(Arc<Znode>);
 
@@ -189,7 +189,7 @@ impl Znode {
 impl Descendants {
     /// `children` are sorted by name.
     fn of(children: impl Iterator<Item = (Name, Child)>) -> Self {
-        // A full node of the map is split in halves, and in ascending order nothing would ever fill the first one.
+        // Ascending inserts would leave the nodes of the B-tree half empty.
         let (even, odd): (Vec<_>, Vec<_>) = children.enumerate().partition(|(index, _)| index % 2 == 0);
         let children: OrdMap<Name, Child> = even.into_iter().chain(odd).map(|(_, child)| child).collect();
         let sizes = children.values().map(Child::size);

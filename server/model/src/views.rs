@@ -99,7 +99,7 @@ pub fn deadlocks(revision: &Revision) -> Vec<Deadlock> {
     revision.wait_analysis().deadlocks().cloned().collect()
 }
 
-/// The contended locks that are meant to change hands.
+/// Excludes elections.
 pub fn contended_locks(revision: &Revision) -> impl Iterator<Item = &ZnodePath> {
     crate::findings::contended_locks(revision).map(|(path, _)| path)
 }

@@ -128,8 +128,8 @@ impl WaitAnalysis {
         WaitGraph { sessions: sessions.collect(), edges, deadlocks, left_out }
     }
 
-    /// The sessions for which a waiter waits directly, and whether they hold the lock. A writer may wait for a thousand readers, so only the
-    /// first ones.
+    /// The direct blockers of a waiter, and whether they hold the lock. The list is capped, because a writer may wait for a thousand
+    /// readers.
     fn blockers(&self, lock: usize, waiter: usize) -> Vec<(usize, bool)> {
         const MAX_HOLDERS: usize = 16;
         let lock = &self.input.locks[lock];

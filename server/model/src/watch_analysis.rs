@@ -44,7 +44,7 @@ struct LockReports {
 /// The problems that one report shows.
 #[derive(Debug, Clone, Default)]
 struct WatchProblems {
-    /// Whether every server answered. The problems are known only then, except for phantoms.
+    /// Whether every server answered. Otherwise only phantoms can be detected.
     complete: bool,
     /// Whether the first waiter had enough time to set its watch.
     settled: bool,

@@ -25,7 +25,7 @@ enum Library {
     Unknown,
 }
 
-/// A child that is not a contender.
+/// Reports a child that is not a contender.
 pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Option<Finding> {
     let kinds = rule.member_kinds(directory);
     let (count, name) = directory.foreign_children(&kinds)?;

@@ -9,7 +9,7 @@ use crate::recipes::{DetectedLock, kind_by_name};
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// The contended locks that are meant to change hands. A leader leads as long as it can.
+/// Excludes elections, because leaders are expected to stay.
 pub(crate) fn contended_locks(state: &ClusterState) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
     let locks = state.catalog.locks.iter().map(|(path, lock)| (path, lock.as_ref()));
     locks.filter(|(_, lock)| {
@@ -52,8 +52,8 @@ pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// The severity and a remark if the lock may be an election, where a long tenure is normal: some elections have the layout of a mutex. Without
-/// evidence for a mutex the finding is never critical.
+/// Lowers the severity and adds a remark if the lock may be an election. Some elections have the layout of a mutex, and leaders hold for
+/// long.
 fn election_remark(
     state: &ClusterState,
     path: &ZnodePath,

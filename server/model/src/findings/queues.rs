@@ -1,4 +1,4 @@
-//! Queues that do not move, and items that are taken for too long or keep coming back.
+//! Stalled queues, items that are taken for too long, and poison items.
 
 use zooscope_protocol::{Finding, FindingSubject, Item, QueueKind, Severity, Stat, Timestamp, ZnodePath};
 
@@ -50,7 +50,7 @@ fn queues_with_work(state: &ClusterState) -> impl Iterator<Item = (&ZnodePath, &
     queues.filter_map(|(path, queue)| Some((path, queue.as_ref(), state.history.flows.get(path)?.as_ref())))
 }
 
-/// The first item, if it could have been taken since the threshold.
+/// The first item, if it has been available for longer than the threshold.
 fn first_due(state: &ClusterState, queue: &DetectedQueue) -> Option<Item> {
     let first = state.items(queue)?.first()?;
     let is_due = first.not_before.is_none_or(|time| is_past_threshold(state, time));

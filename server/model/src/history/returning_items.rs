@@ -1,4 +1,4 @@
-//! Items that keep coming back: a consumer takes one, fails, and puts it back.
+//! Detects returning (poison) items: a consumer takes one, fails, and puts it back.
 //!
 //! If a consumer returns an item by deleting its mark, the item's znode stays. Other consumers delete the item and create a new one, which
 //! is recognised by its data, unless two items had the same data at the same time.
@@ -57,9 +57,9 @@ pub(crate) struct ReturningItem {
     last: Timestamp,
 }
 
-/// An item is reported if it comes back as often as the threshold within this time.
+/// The threshold for returns applies within this window.
 const WINDOW_MS: u64 = 600_000;
-/// A producer that repeats the same data waits longer than this after the item was taken.
+/// Distinguishes a requeue from a producer that repeats the same data.
 const QUICK_RETURN_MS: u64 = 250;
 /// Shorter data does not identify an item.
 const MIN_DATA_BYTES: usize = 3;

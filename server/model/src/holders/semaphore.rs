@@ -45,8 +45,7 @@ impl<'a> Semaphore<'a> {
         queue.znode.child(&queue.members.first()?.name).map(Znode::stat)
     }
 
-    /// The lease that the first waiter has created, but not yet acquired: the newest of its session, if it was created after the waiter
-    /// queued.
+    /// The first waiter's lease before it is granted. It is the newest lease of that session, created after the waiter queued.
     fn pending(&self) -> Option<&Position> {
         let (leases, first) = (self.leases.as_ref()?, self.first_queued()?);
         let lease = leases.members.owned_by(first.owner()?).next_back()?;

@@ -1,7 +1,6 @@
 //! Declared recipes: layouts that the configuration describes.
 //!
-//! Only its path decides whether a directory is declared, and only its name whether a child is a member. So a change never affects other
-//! znodes.
+//! Declarations match only on paths and names, so a change of one znode never affects others.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

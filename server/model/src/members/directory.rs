@@ -70,9 +70,8 @@ impl<'a> Directory<'a> {
         self.tree.get(&path).map(|znode| (path, znode))
     }
 
-    /// For a recipe with two subdirectories: how many members and how many other children each of them has. `None` if the directory has
-    /// another layout: a subdirectory is missing, or has children but no members, or both are empty and there are more children beside
-    /// them.
+    /// Counts the members and the other children in both subdirectories of a recipe. `None` if one is missing or has only foreign
+    /// children, or if both are empty and have further siblings.
     pub(crate) fn parts(&self, parts: [(&str, MemberKind); 2]) -> Option<[(usize, usize); 2]> {
         let [first, second] = parts.map(|(name, kind)| {
             let (path, part) = self.child(name)?;
@@ -143,8 +142,7 @@ impl<'a> Directory<'a> {
         all.filter(move |(kind, _)| is_other(kind)).map(|(_, members)| members)
     }
 
-    /// The path under which the consumers of a queue lock items: a sibling with the queue's name and a usual suffix, which contains only
-    /// locks of items.
+    /// Finds Curator's `lockPath` of a queue: a sibling with the queue's name plus a common suffix, which contains only item locks.
     pub(crate) fn lock_path(&self) -> Option<ZnodePath> {
         LOCK_PATH_SUFFIXES.iter().find_map(|suffix| {
             let (path, znode) = self.sibling(&format!("{}{suffix}", self.path.name()))?;

@@ -1,4 +1,4 @@
-//! The identity of a contender: a text that is safe to show, from the data that its library or system writes to its znode.
+//! Decodes a printable client name from the data of a contender.
 
 use serde_json::Value;
 use zooscope_protocol::Step;
@@ -67,8 +67,8 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     })
 }
 
-/// The client and the statement in the data of a lock of Hive 2: `queryId:time in ms:mode:statement:client's address`. Source:
-/// Hive 2.3.7, `HiveLockObjectData.toString`. The statement may contain colons.
+/// Extracts client and statement from a Hive 2 lock: `queryId:time in ms:mode:statement:client's address`. The statement may contain
+/// colons. Source: Hive 2.3.7, `HiveLockObjectData.toString`.
 fn hive_client(text: &str) -> Option<String> {
     let mut parts = text.splitn(4, ':');
     let (query, time, mode, rest) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);

@@ -169,7 +169,7 @@ impl MemberKind {
         )
     }
 
-    /// Whether the members can have another order than that of their creation.
+    /// Whether the order of the members can differ from their creation order.
     pub(crate) fn has_priorities(self) -> bool {
         matches!(self, Self::KazooEntry | Self::CuratorItem | Self::DeclaredPriorityItem)
     }
@@ -216,8 +216,8 @@ impl MemberKind {
         matches!(self, Self::HiveLock | Self::MesosMaster)
     }
 
-    /// Whether the recipe created a znode with the [companion's name](Self::companion_name): a leader's acknowledgement is ephemeral, the
-    /// znode that opens a barrier persistent.
+    /// Checks the type of a znode with the [companion's name](Self::companion_name). A leader's acknowledgement is ephemeral; a barrier's
+    /// signal is persistent.
     pub(crate) fn is_companion(self, znode: &Znode) -> bool {
         znode.is_ephemeral() == (self == Self::RubyBallot)
     }

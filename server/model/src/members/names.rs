@@ -6,7 +6,7 @@ use super::sequence;
 use super::{ClassifiedChild, ItemNameShape, MemberKind, Position};
 use crate::tree::{Name, Znode};
 
-/// The suffix of the znode that claims a job of TaskFlow, after the name of the job.
+/// TaskFlow names a claim after its job, with this suffix.
 pub(crate) const TASKFLOW_CLAIM_SUFFIX: &str = ".lock";
 
 /// A number in this range is the time of an item in a delay queue, not an id: the years 2001 to 2100, in milliseconds.

@@ -17,8 +17,8 @@ pub(super) fn batch(state: &ClusterState, actions: &[Action]) -> Result<Draft, R
     combine(actions, |action| draft(state, action, TakenPolicy::Refuse))
 }
 
-/// Plans a part of the change of a large subtree, which `deletable_tree` or `acl_tree` has checked. The action is a batch of deletions, in
-/// which children come before their parents, or of new ACLs.
+/// Plans one batch of a subtree that `deletable_tree` or `acl_tree` has checked. A batch sets ACLs, or deletes children before their
+/// parents.
 pub fn plan_tree_part(state: &ClusterState, cluster: &str, action: &Action) -> Result<Plan, Refusal> {
     let Action::Batch(batch) = action else { return Err(bad_request("a subtree is changed in batches")) };
     let draft = combine(&batch.actions, |action| match action {

@@ -54,7 +54,7 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
     Ok(draft)
 }
 
-/// A warning for other actions on a lock that can be cured: its supposed holders may not hold it.
+/// Warns that a cure is available, because the apparent holders may not hold the lock.
 pub(super) fn cure_first(state: &ClusterState, lock: &ZnodePath) -> Option<PlanMessage> {
     let cure = find_cures(state, lock).into_iter().next()?;
     let sentence = format!(

@@ -1,5 +1,4 @@
-//! Dead letters: items that are moved to a directory where no consumer looks, and back. The layout is documented at
-//! `DEAD_LETTERS` in `recipes.rs`.
+//! Moves items to a dead-letter directory and replays them. `DEAD_LETTERS` in `recipes.rs` documents the layout.
 
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::DeadLetter;
@@ -56,8 +55,7 @@ pub(super) fn dead_letter(
     Ok(draft)
 }
 
-/// The directory beside a queue. Curator's `QueueSharder` takes every child of its directory for a shard, so the directory of a shard is
-/// beside that of all shards.
+/// A sibling of the queue. For a shard it is a sibling of the parent, because Curator's `QueueSharder` treats every child as a shard.
 fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
     let is_shard = queue.name().strip_prefix("queue-").is_some_and(is_uuid);
     let queue = if is_shard { queue.parent()? } else { queue.clone() };

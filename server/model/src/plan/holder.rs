@@ -1,4 +1,4 @@
-//! Which holders may be released, and why everything else at a lock is never deleted.
+//! Decides whether a znode of a lock may be released. Only holders may.
 //!
 //! Deleting a waiter resolves no deadlock, and its client may then believe that it holds (go-zookeeper) or wait forever (Apache's
 //! WriteLock). Deleting a znode in the inner lock of a semaphore blocks Curator's semaphore forever, and lets too many clients hold
@@ -118,7 +118,7 @@ impl<'a> LockMember<'a> {
         is_comparable.then(|| state.watch_analysis.check_holder(&self.lock_path, &self.member, state.at))
     }
 
-    /// Refuses a lock that only looks like one.
+    /// Refuses a lock whose recipe is only likely.
     pub(super) fn check_certain(&self) -> Result<(), Refusal> {
         if self.lock.recipe.confidence != Confidence::Likely {
             return Ok(());
@@ -184,8 +184,7 @@ impl<'a> LockMember<'a> {
     }
 }
 
-/// The locks that an action releases and whose watches must be requested first, because the last report is older than `oldest` or
-/// inconclusive.
+/// The locks of an action that need a new watch report, because the last one is inconclusive or older than `oldest`.
 pub fn unchecked_locks(state: &ClusterState, action: &Action, oldest: Timestamp) -> BTreeSet<ZnodePath> {
     const MAX_ZNODES: usize = 10_000;
     let unchecked = |path: &ZnodePath| {

@@ -1,4 +1,4 @@
-//! The names of new items, by which their consumers order them.
+//! Names new items. The name decides their position in the queue.
 
 use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Item, PlanMessage, QueueKind, Refusal, Timestamp, ZnodePath};
@@ -39,7 +39,7 @@ pub(super) fn new_item_prefix(queue: &DetectedQueue, put: &Put, now: Timestamp) 
     })
 }
 
-/// The prefix with which an item becomes the last one with this priority or time.
+/// The prefix that puts an item last among those with this priority or time.
 pub(super) fn tail_prefix(
     item: &QueuedItem<'_>,
     priority: Option<i32>,
@@ -61,7 +61,7 @@ pub(super) fn tail_prefix(
     item.sibling_path(&name)
 }
 
-/// The name with which an item becomes the first one, and a message if that changes its priority or time.
+/// The name that puts an item first, and a message if that changes its priority or time.
 pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMessage>), Refusal> {
     let prefix = item.name_prefix()?;
     let first = item.items.first().ok_or_else(|| not_item(&item.item.path))?;
@@ -97,7 +97,7 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<PlanMe
     Ok((NewName::Numbered(item.sibling_path(&name)?), Some(PlanMessage::new("priority_changes", sentence))))
 }
 
-/// The name with the latest time before that of the first item of a delay queue.
+/// A name that sorts right before the first item of a delay queue.
 fn earlier_time(item: &QueuedItem<'_>, first: &Item) -> Result<(NewName, Option<PlanMessage>), Refusal> {
     let time = first.not_before.map(|time| Timestamp(time.0 - 1));
     let Some(time) = time.filter(|time| DELAY_QUEUE_TIMES.contains(&time.0)) else {

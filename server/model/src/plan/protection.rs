@@ -1,5 +1,4 @@
-//! Which znodes an action may change directly. Members of locks and queues have their own actions, and znodes of other systems need a rule of
-//! the policy.
+//! Protects znodes from direct edits. Members of locks and queues have their own actions, and znodes of other systems need a policy rule.
 
 use std::iter::successors;
 

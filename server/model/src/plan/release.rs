@@ -1,4 +1,4 @@
-//! Releasing a lock: deleting exactly the holder's znode that was seen, so that the next contender holds.
+//! Releases a lock by deleting the holder's znode, if it is unchanged since the review.
 
 use zooscope_protocol::{LockKind, LockMode, Member, PlanMessage, Refusal, Target, ZnodePath};
 

@@ -1,4 +1,4 @@
-//! Requeueing an item: a new znode at the tail or at the head with the same data and ACL replaces the old one in one transaction.
+//! Requeues an item: one transaction replaces it with a copy at the tail or the head.
 //!
 //! If consumers mark the items that they have taken, the transaction creates and deletes the mark, so it fails if a consumer has the item. The
 //! name keeps its priority, time or id unless another one is requested, and never grows (CURATOR-56).

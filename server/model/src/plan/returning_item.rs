@@ -22,7 +22,7 @@ pub(super) fn follow(state: &ClusterState, action: &Action) -> Result<Option<Fol
     let Some(data) = &item.data else {
         return Ok(Some(FollowedAction { action: action.clone(), by_data: false }));
     };
-    // Data that was written to a znode later is not the data that came back.
+    // Modified data no longer identifies the item.
     if old.version != 0 {
         return Ok(None);
     }
@@ -46,13 +46,13 @@ pub(super) fn follow(state: &ClusterState, action: &Action) -> Result<Option<Fol
     Ok(Some(FollowedAction { action, by_data: true }))
 }
 
-/// Whether an action is about an item that keeps coming back and has no znode now.
+/// Whether the action's returning item currently has no znode.
 pub fn is_item_away(state: &ClusterState, action: &Action) -> bool {
     let item = followed_target(action).and_then(|target| state.returning_item(&target.path, target.czxid));
     item.is_some_and(|item| item.away_since.is_some())
 }
 
-/// Whether no consumer has the item now. `None` if the action is not about an item that keeps coming back.
+/// Whether the action's returning item is unclaimed. `None` for other actions.
 pub fn is_item_free(state: &ClusterState, action: &Action) -> Option<bool> {
     let target = followed_target(action)?;
     let item = state.returning_item(&target.path, target.czxid)?;

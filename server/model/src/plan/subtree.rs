@@ -144,7 +144,7 @@ pub fn deletable_tree<'a>(
     Ok(CheckedTree { znodes, warnings, effects })
 }
 
-/// Refuses a subtree with a lock or queue that is in use. Returns warnings about those that only look like one.
+/// Refuses a subtree with a lock or queue in use. Only warns if its recipe is uncertain.
 fn check_unused(state: &ClusterState, znodes: &[(ZnodePath, &Znode)]) -> Result<Vec<PlanMessage>, Refusal> {
     let mut likely = Vec::new();
     for (path, _) in znodes {

@@ -100,7 +100,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     })
 }
 
-/// How a znode differs from an ordinary one.
+/// Describes the special behaviour of a create mode.
 fn lifetime(mode: CreateMode) -> Result<Option<String>, Refusal> {
     Ok(match mode {
         CreateMode::Persistent => None,

@@ -19,11 +19,10 @@ pub(super) const LOCK_RELEASE: ReleaseRule = ReleaseRule {
     ..ReleaseRule::COMMON
 };
 
-/// `InterProcessMutex`, and what looks the same: `LeaderSelector`, which uses one, and the lock of zookeeper-client (Rust) with
-/// `LockPrefix::new_curator(dir, "lock-")`.
+/// `InterProcessMutex`. `LeaderSelector` and zookeeper-client (Rust) with `LockPrefix::new_curator(dir, "lock-")` have the same layout.
 ///
-/// The data is the client's address, what the program sets, or nothing if the lock is revocable. The first of *all* children holds, sorted
-/// by what follows `lock-`, or else by the whole name. A waiter watches its predecessor.
+/// The data is the client's address, a custom value, or empty if the lock is revocable. Curator sorts *all* children by the text after
+/// `lock-`, or else by the whole name. The first one holds. A waiter watches its predecessor.
 pub(super) const MUTEX: Recipe = Recipe {
     names: &["curator.InterProcessMutex", "curator.LeaderSelector", "zookeeper-client.Lock"],
     structure: Structure::mutex(MemberKind::CuratorLock),
@@ -35,9 +34,8 @@ pub(super) const MUTEX: Recipe = Recipe {
 /// One directory in which `InterProcessMutex`, go-zookeeper's `Lock` (1.0.4) and locks with znodes `…lock-<seq>` (zookeeper-client,
 /// hand-written ones) contend together.
 ///
-/// Curator takes the first of all children by what follows the last `lock-` (`StandardLockInternalsDriver.standardFixForSorting`),
-/// go-zookeeper the lowest number after `lock-`, so the lowest number holds, whichever client created it. Other programs may ignore foreign
-/// znodes.
+/// The lowest number holds, whichever client created it. Curator sorts by the text after the last `lock-`
+/// (`StandardLockInternalsDriver.standardFixForSorting`), go-zookeeper by the number there. Other programs may ignore foreign znodes.
 pub(super) const MIXED_LOCK: Recipe = Recipe {
     names: &["curator.InterProcessMutex", "go-zookeeper.Lock", "zookeeper-client.Lock"],
     structure: Structure::Lock(LockKind::Mutex, HolderRule::FirstOfSeveral),

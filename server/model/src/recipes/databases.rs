@@ -45,8 +45,8 @@ fn is_task_queue(directory: &Directory<'_>) -> bool {
     directory.members(MemberKind::SolrResponse).is_some() || directory.path.name() == "collection-queue-work"
 }
 
-/// `ReplicatedMergeTreeQueue`: what a replica still has to fetch, merge or mutate. Its depth shows how far the replica is behind. `log`,
-/// `blocks`, `block_numbers`, `mutations` and `temp` of the table are internal, not queues.
+/// `ReplicatedMergeTreeQueue`: the pending fetches, merges and mutations of a replica. Its depth is the replica's lag. `log`, `blocks`,
+/// `block_numbers`, `mutations` and `temp` are internal, not queues.
 pub(super) const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
     names: &["clickhouse.ReplicationQueue"],
     structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Children(MemberKind::ClickhouseEntry)),

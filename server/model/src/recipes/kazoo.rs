@@ -18,10 +18,10 @@ const LOCK_RELEASE: ReleaseRule = ReleaseRule {
     ..ReleaseRule::COMMON
 };
 
-/// `Lock`, and what looks the same: `Election`, and a `WriteLock` without readers.
+/// `Lock`. `Election` and a `WriteLock` without readers have the same layout.
 ///
-/// The znodes are ephemeral (persistent with `acquire(ephemeral=False)`), data the identifier or nothing. A waiter watches its
-/// predecessor. A `Lock` object reuses its uuid, so names are unique only as long as the directory exists, which is never removed.
+/// The znodes are ephemeral, except with `acquire(ephemeral=False)`. The data is the optional identifier. A waiter watches its
+/// predecessor. A `Lock` object reuses its uuid, so names can repeat if the directory is recreated.
 pub(super) const LOCK: Recipe = Recipe {
     names: &["kazoo.Lock", "kazoo.Election", "kazoo.WriteLock"],
     structure: Structure::mutex(MemberKind::KazooLock),

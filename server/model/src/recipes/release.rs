@@ -16,7 +16,7 @@ pub(crate) struct ReleaseRule {
     pub(crate) waiter_deleted: &'static str,
 }
 
-/// How to make sure that exactly the znode that the operator saw is deleted.
+/// Guards against deleting a newer znode with the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IdentityPin {
     /// Its name is never used twice.

@@ -23,7 +23,7 @@ use crate::session_report::SessionReport;
 use crate::state::ClusterState;
 use crate::tree::{Record, Tree, Znode, diff};
 
-/// A znode that shows a lock or a session: the directory of a lock, a child of it, or any ephemeral znode.
+/// The directory of a lock, a child of it, or any ephemeral znode.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RecordedZnode {
     /// Only the fields that views of locks and sessions need.
@@ -121,7 +121,7 @@ impl RecordedChanges {
 }
 
 impl RecordedZnode {
-    /// `None` if the znode shows neither a lock nor a session.
+    /// `None` if the znode belongs to neither a lock nor a session.
     fn at(state: &ClusterState, path: &ZnodePath) -> Option<Self> {
         let znode = state.tree.get(path)?;
         let is_directory = is_lock_directory(state, path);
@@ -278,7 +278,7 @@ fn find_acquired(
     candidates.filter(|path| state_of(path) == Some(MemberState::Holding)).collect()
 }
 
-/// The waiters of a lock before the first one that still waits. Those after it still wait, too.
+/// The leading waiters that have stopped waiting. The rest need no check.
 fn first_waiters(
     state: &ClusterState,
     lock_path: &ZnodePath,

@@ -1,7 +1,6 @@
 //! Builds a tree while it is read, directory by directory, with the znodes of a directory in any order.
 //!
-//! No paths are looked up. Znodes that are the same as in the previous tree are shared with it, so that comparing the two trees costs only
-//! what differs.
+//! It needs no path lookups. Unchanged znodes are shared with the previous tree, which keeps the diff cheap.
 
 use std::sync::Arc;
 

@@ -37,7 +37,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     })
 }
 
-/// A lock with the fields by which a list is sorted. The others are left out, because this is computed for each lock.
+/// Fills in only the sort fields, because this runs for every lock.
 fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
     let has_ended = matches!(lock.rule, HolderRule::Child { .. })
         && revision
@@ -82,7 +82,7 @@ pub fn lock_member(revision: &Revision, lock: &ZnodePath, path: &ZnodePath) -> O
     revision.visible_member(revision.lock(lock)?.rule.member(&directory, path)?)
 }
 
-/// The lock of which a znode may be a contender, by its path.
+/// The lock whose directory or inner directory contains a znode.
 pub fn lock_around(revision: &Revision, path: &ZnodePath) -> Option<ZnodePath> {
     revision.lock_around(path).map(|(lock, _)| lock)
 }

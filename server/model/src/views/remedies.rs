@@ -51,7 +51,7 @@ fn join_sentences<'a>(messages: impl Iterator<Item = &'a PlanMessage>) -> String
     sentences.join(" ")
 }
 
-/// Where the client runs, and what ends with its session.
+/// Includes the client's address and the number of its ephemeral znodes.
 fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let Some(session) = holder.session else {
         return Remedy::refused(

@@ -8,8 +8,8 @@ use zooscope_protocol::{Member, MemberState, Session, SessionId, Timestamp, Znod
 use crate::revision::Revision;
 use crate::saturating_u32;
 
-/// The sessions with ephemeral znodes that match, those that block the most first: the id, the client, the identity or the path of a lock contains
-/// the query, ignoring case.
+/// The sessions with ephemeral znodes, the worst blockers first. The query matches the id, client, identity or a lock path, ignoring
+/// case.
 pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     let query = query.to_lowercase();
     let sessions = revision.catalog.ephemerals.sessions().map(|id| summary(revision, id));
@@ -28,7 +28,7 @@ pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     SessionList { total, rows, sources: revision.session_report.sources.clone() }
 }
 
-/// One session with everything that ends with it.
+/// One session with its locks and ephemeral znodes.
 pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     /// The maximum number of contenders that hold or wait, and of ephemeral znodes.
     const MAX_LISTED: usize = 200;
@@ -50,7 +50,7 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     }
 }
 
-/// A session with the fields by which a list is sorted, without the locks that it holds.
+/// Fills in only the sort fields.
 fn summary(revision: &Revision, id: SessionId) -> Session {
     let (waits, ephemerals) = (revision.wait_analysis(), &revision.catalog.ephemerals);
     let awaited = waits.locks_awaited_by(id).into_iter();

@@ -27,7 +27,7 @@ pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
     })
 }
 
-/// The lock or queue in whose directory a znode is, or in the directory of one of its parts.
+/// The lock or queue whose directory or inner directory contains a znode.
 pub fn part_of(revision: &Revision, path: &ZnodePath) -> Option<PartOf> {
     let parent = path.parent()?;
     lock_or_queue(revision, &parent).or_else(|| lock_or_queue(revision, &outer_directory(&parent)?))
@@ -84,8 +84,8 @@ pub struct ChildPage {
 
 /// The children that follow a cursor, instead of `range.start`. `None` if the parent does not exist.
 ///
-/// A cursor is the name of the last child before, with its sort key in front, as `-3/name`, so that the next page is right even if that
-/// child is gone. The key is left out in lists that are sorted by name.
+/// A cursor is the sort key and name of the previous child, such as `-3/name`. It stays valid if that child is deleted. Lists sorted by
+/// name have no key.
 pub fn children_after(revision: &Revision, range: &ChildRange, after: Option<&str>) -> Option<ChildPage> {
     let znode = revision.tree.get(&range.path)?;
     let (total, sort) = count_children(znode, range);

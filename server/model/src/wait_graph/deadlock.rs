@@ -1,4 +1,4 @@
-//! Sessions that wait for each other: one cycle as the explanation, and which of them to release.
+//! Finds deadlocks. Each gets one cycle as its explanation, and a victim to release.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -47,8 +47,7 @@ pub(super) fn find(state: &ClusterState, input: &WaitInput, known: &KnownDeadloc
     deadlocks
 }
 
-/// The sessions that wait for each other, directly or indirectly: those that remain after all sessions that can continue have released
-/// their locks.
+/// The sessions that remain after graph reduction, in which every unblocked session releases its locks.
 struct StuckSessions {
     /// By the index of the session.
     sessions: Vec<bool>,
@@ -104,8 +103,7 @@ impl StuckSessions {
         stuck
     }
 
-    /// Whether a lock blocks a session that waits for it: if all holders must release it, one other stuck holder is enough; if any holder can,
-    /// all of them must be stuck.
+    /// Whether a lock blocks a waiting session. In a semaphore all holders must be stuck; otherwise one other stuck holder is enough.
     fn blocks(&self, input: &WaitInput, lock: usize, session: usize) -> bool {
         let holders = &self.holders[lock];
         let holds = holders.sessions.contains(&session);
@@ -123,7 +121,7 @@ impl StuckSessions {
             && holders.stuck == holders.sessions.len()
     }
 
-    /// The sessions that a lock does not block any more if one more holder can continue.
+    /// The sessions that are unblocked if one more holder can continue.
     fn unblocked_by(&self, input: &WaitInput, lock: usize, session: usize) -> Vec<usize> {
         let holders = &self.holders[lock];
         let waiters = input.locks[lock].waiters.iter().filter_map(|waiter| waiter.session);
@@ -235,8 +233,8 @@ fn holder(lock: &ContendedLock, session: usize) -> Option<&Contender> {
     lock.holders.iter().find(|holder| holder.session == Some(session))
 }
 
-/// The session that blocks the fewest waiters, of those whose holding znode may be released. If all holders must release a lock, it must be the
-/// only one: if one of two readers is released, the other one still blocks a writer.
+/// The releasable holder that blocks the fewest waiters. Except in a semaphore it must be the only holder, because another reader would
+/// still block a writer.
 fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> Option<Victim> {
     const MAX_CANDIDATES: usize = 100;
     let count_waiters = |session: usize| {
