@@ -101,7 +101,7 @@ impl Actions {
 }
 
 impl ClusterContext {
-    /// Plans an action, and returns what the policy requires to execute it.
+    /// Plans an action, and returns the requirements of the policy.
     pub async fn plan(&self, action: &Action) -> Result<PlanBody, Refusal> {
         let mut planned = self.plan_unredacted(action).await;
         match &mut planned {
@@ -263,7 +263,7 @@ impl ClusterContext {
         authorizer.check(&self.principal, &permissions, &paths, self.name())?;
         let visibility = authorizer.visibility(&self.principal, self.name());
         match action {
-            // Replacing data by the same data is refused, so the caller could guess it.
+            // A refusal of identical data would let the caller guess the data.
             Action::SetData(SetData { target, .. }) if !visibility.can_see_data(&target.path) => {
                 let detail = "you cannot see the data of this znode, so you cannot replace it";
                 Err(Refusal::new(RefusalCode::Forbidden, detail))
@@ -272,7 +272,7 @@ impl ClusterContext {
         }
     }
 
-    /// Checks the permission for everything that a plan affects, and returns what the policy requires to execute it.
+    /// Checks the permission for all affected paths, and returns the requirements of the policy.
     fn check_plan(&self, plan: &Plan) -> Result<Requirements, Refusal> {
         let (permissions, paths) = (Permission::for_action(&plan.action), permission::affected_paths(plan));
         let authorizer = &self.app.authorizer;

@@ -43,7 +43,7 @@ pub struct Receiver {
     pub codes: BTreeSet<String>,
     pub min_severity: Severity,
     pub path: Option<PathPattern>,
-    /// Alerts contain only what this role may see.
+    /// Alerts are redacted for this role.
     pub role: Role,
     pub signing_secret: Option<Secret>,
 }

@@ -41,7 +41,7 @@ pub struct AppState {
     pub recipes: Recipes,
     /// The running exports of znodes.
     pub exports: Quota<()>,
-    /// The running searches of each user, and as `""` all of them.
+    /// The running searches by user. The key `""` counts all users.
     pub searches: Quota<String>,
     pub metrics: Metrics,
     /// The server waits for these tasks when it stops.
@@ -167,7 +167,7 @@ impl MirroredCluster {
         self.mirror.wait_for(Self::SESSION_INFO_TIMEOUT, is_fresh).await;
     }
 
-    /// Queries the watches of the locks that an action releases until they show whether the holders would react, or time is up.
+    /// Polls the watches of an action's locks until the holder check is conclusive or times out.
     pub async fn refresh_lock_watches(&self, action: &Action) {
         let deadline = Instant::now() + Self::HOLDER_CHECK_TIMEOUT;
         let oldest = clock::ago(session_info::WATCHES_INTERVAL);

@@ -72,7 +72,7 @@ impl From<AuditError> for Refusal {
 /// The detail of an intent whose transaction has no commit marker. It is compared after a restart.
 pub const NO_MARKER_DETAIL: &str = "without a marker: the console may not write below /zooscope/ops";
 
-/// The detail of the intents of a bulk job, by which they are found again.
+/// The `detail` that identifies the intents of a bulk job.
 pub fn job_detail(job: &str) -> String {
     format!("part of the bulk job {job}")
 }
@@ -216,7 +216,7 @@ impl AuditLog {
         self.finish_event(&event, outcome, detail).await;
     }
 
-    /// Records something that has already happened.
+    /// Records a completed event.
     pub async fn record_event(&self, author: impl Into<Author>, kind: &str, detail: String) {
         self.finish_event(&new_event(author, kind, None, None), "done", Some(detail)).await;
     }
@@ -228,7 +228,7 @@ impl AuditLog {
         }
     }
 
-    /// Records something about one cluster right before it happens, for example an export of znodes.
+    /// Records an event of one cluster before it happens, such as an export.
     pub async fn record_cluster_event(
         &self,
         principal: &Principal,
@@ -241,7 +241,7 @@ impl AuditLog {
         Ok(self.record_outcome(&event, "done", Some(detail), None).await?)
     }
 
-    /// Records that something was forbidden. Above a limit, denials are only counted.
+    /// Above a limit, denials are only counted.
     pub async fn record_denial(
         &self,
         author: impl Into<Author>,

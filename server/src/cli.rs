@@ -1,4 +1,4 @@
-//! The commands for scripts and terminals. They are clients of the HTTP API, so they show and refuse the same as the site.
+//! The commands for scripts and terminals. They use the HTTP API, like the site.
 
 mod actions;
 mod client;

@@ -1,4 +1,4 @@
-//! Records who held and awaited each lock, so that the console can show any moment of the last days.
+//! Records the holders and waiters of each lock, so that the console can show any moment of the last days.
 //!
 //! One thread for each cluster writes the differences between successive revisions to SQLite files in `history/CLUSTER`. Each file
 //! describes its whole period, because it begins with a copy of everything that existed. So the oldest files can be deleted.

@@ -1,6 +1,6 @@
 //! The WebSocket stream: browsers subscribe to views and get the changes.
 //!
-//! There is no queue for a browser. The server remembers what it last sent, so a slow browser gets fewer and larger deltas.
+//! There is no queue per browser. The server diffs against the last sent content, so a slow browser gets fewer and larger deltas.
 
 mod connection;
 mod socket;

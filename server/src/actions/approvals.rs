@@ -55,8 +55,7 @@ pub async fn decide_approval(
     Ok(context.to_body(decided?).await)
 }
 
-/// The cluster of a request; `None` if the request is hidden. Users see their own requests. Approvers also see those whose paths they
-/// may all see.
+/// The cluster of a request; `None` if it is hidden. Users see their own requests. Approvers see any request without hidden paths.
 fn context_of(app: &App, principal: &Principal, request: &ApprovalBody) -> Option<ClusterContext> {
     let visibility = app.authorizer.visibility(principal, &request.cluster);
     let is_visible = request.requested_by_subject == principal.subject

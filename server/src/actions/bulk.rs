@@ -49,7 +49,7 @@ struct BulkItem {
     bytes: usize,
 }
 
-/// How the items of a job are combined to transactions.
+/// How a job's items are grouped into transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Batching {
     /// A few items of one directory. In a large batch, one item that a consumer takes delays all others.
@@ -82,7 +82,7 @@ const MAX_ITEMS: usize = 500_000;
 const MAX_RUNNING: usize = 4;
 
 impl ClusterContext {
-    /// Plans a job, and returns what the policy requires to start it.
+    /// Plans a job, and returns the requirements of the policy.
     pub async fn plan_bulk(&self, request: BulkRequest) -> Result<BulkPlanBody, Refusal> {
         let kind = request.action.name();
         let planned = self.plan_job(request).await;

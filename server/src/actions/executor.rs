@@ -37,7 +37,7 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a request waits until a holder has released its lock.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to retry an action on an item that consumers take again and again. The plan shows this time.
+/// How long to retry an action on a returning item. The plan shows this time.
 const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
 
 const LIKELY_OUTCOME: &str =
@@ -81,7 +81,7 @@ impl Execution {
 
     fn update_target(&mut self) {
         let target = self.plan.action.target();
-        // A returning item may have another znode than the one that the person has seen.
+        // A returning item may have a new znode since the review.
         let znode = self.plan.identities.first().filter(|_| target.is_some()).map(ExpectedZnode::target);
         if let Some(ZnodeSnapshot { path, stat, .. }) = self.restored.first() {
             self.entry.path = Some(path.to_string());
@@ -155,7 +155,7 @@ impl Execution {
         Ok(verdict)
     }
 
-    /// Commits the plan. If consumers take its item again and again, this retries whenever the item is free.
+    /// Commits the plan. For a returning item, it retries whenever the item is free.
     async fn commit_when_free(&mut self, context: &ClusterContext) -> Verdict {
         let ClusterContext { app, cluster, principal } = context;
         let session = open_session(&cluster.config).await?;
@@ -233,7 +233,7 @@ impl Execution {
         }
     }
 
-    /// Saves the znodes that the plan deletes or writes to, so that they can be restored. Deleted ephemeral znodes cannot.
+    /// Saves the changed znodes for undo, except deleted ephemeral ones.
     async fn save_changed(
         &self,
         session: &SessionHandle,

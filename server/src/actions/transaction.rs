@@ -48,7 +48,7 @@ pub(super) enum Failure {
 }
 
 impl Commit {
-    /// Why less was done than requested, or why that is not certain.
+    /// A note about a partial or uncertain result.
     pub(super) fn caveat(&self) -> Option<String> {
         let skipped = self.skipped.first().map(|(path, refusal)| {
             format!("skipped znodes: {}; the first is `{path}`: {}", self.skipped.len(), refusal.detail)

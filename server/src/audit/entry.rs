@@ -1,4 +1,4 @@
-//! Entries of the audit log: who wrote them, their database rows and their hashes.
+//! Entries of the audit log, with their authors, database rows and hashes.
 //!
 //! A hash covers the stored values themselves. Each is preceded by its type and length, so that different rows have different bytes.
 //! Verifying a log requires only SHA-256 and the order of the columns.

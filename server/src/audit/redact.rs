@@ -1,5 +1,4 @@
-//! Removes znode data from the log, according to `[audit]` in the configuration: data of masked znodes entirely, other data after its
-//! first bytes.
+//! Masks or truncates znode data in the log, according to `[audit]` in the configuration.
 
 use zooscope_protocol::action::{Batch, Create, ExpectedZnode, Put, SetData};
 use zooscope_protocol::api::AuditSnapshot;

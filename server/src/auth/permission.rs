@@ -1,4 +1,4 @@
-//! Permissions: who has them by default, and which an action needs at which paths.
+//! Permissions, their default roles, and the permissions and paths of each action.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,6 @@ use zooscope_protocol::action::{
 };
 use zooscope_protocol::{Action, Plan, Role, Step, ZnodePath};
 
-/// Something that a role may do at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Permission {
     /// See that a znode exists, and its locks and queues.

@@ -1,4 +1,4 @@
-//! The `[[policy]]` rules of the configuration: what each role may do at which paths, and what actions there require.
+//! The `[[policy]]` rules: permissions and requirements by role and path.
 //!
 //! Any rule that denies wins. Otherwise the most specific rule with `allow` decides instead of the default roles, and the most specific
 //! rule with `require` sets the requirements. The most specific rule has the longest literal path; then one that names the cluster wins,
@@ -148,7 +148,7 @@ impl Policy {
         path: &ZnodePath,
     ) -> bool {
         let rule = self.most_specific(cluster, path, |rule| rule.allow.is_some());
-        // Nobody can name `view` in `allow`.
+        // `view` is in `allow` only through `*`.
         rule.is_some_and(|rule| rule.allows(role, permission) && !rule.allows(role, Permission::View))
     }
 

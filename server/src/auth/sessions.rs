@@ -104,7 +104,7 @@ impl SavedSession {
 }
 
 impl Sessions {
-    /// Above these limits, the session that was unused for the longest time ends.
+    /// Above these limits, the least recently used session ends.
     const MAX_SESSIONS: usize = 10_000;
     const MAX_SESSIONS_PER_PERSON: usize = 20;
 

@@ -372,8 +372,7 @@ impl VisibleRevision {
         Some(&*self.visibility).filter(|visibility| !visibility.is_unrestricted())
     }
 
-    /// Removes from a plan what the caller may not see: the names that clients write into masked znodes, and hidden paths. The plan does the
-    /// same, and keeps its digest.
+    /// Removes hidden paths and masked client names from a plan. Its steps and digest stay the same.
     pub fn redact_plan(&self, plan: &mut Plan) {
         let Some(visibility) = self.restriction() else { return };
         plan.excluded.retain(|excluded| visibility.can_see(&excluded.path));

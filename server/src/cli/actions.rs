@@ -1,4 +1,4 @@
-//! `release` and `requeue`: request a plan, show it, ask for what it requires, and execute it.
+//! `release` and `requeue`: show a plan, prompt for the required input, and execute it.
 
 use std::io::IsTerminal as _;
 

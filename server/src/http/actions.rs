@@ -87,7 +87,7 @@ pub(super) async fn freeze(
     app.authorize_change(&principal, permission, "freeze").await?;
     let event =
         app.audit.record_event_intent(&principal, "freeze", format!("{verb} all actions: {reason}")).await;
-    // A full disk must not prevent a freeze, only its end.
+    // Freezing must work on a full disk. Unfreezing needs the audit log.
     let event = if on { event.ok() } else { Some(event?) };
     let (shared, by) = (app.clone(), on.then(|| principal.name.clone()));
     let saved = tokio::task::spawn_blocking(move || shared.authorizer.freeze.set(by, &reason)).await;

@@ -75,7 +75,7 @@ struct ExportedZnode {
     /// The owner of an ephemeral znode.
     #[serde(skip_serializing_if = "Option::is_none")]
     session: Option<SessionId>,
-    /// How many children it ever had, from which ZooKeeper numbers sequential ones.
+    /// ZooKeeper's counter for sequential children.
     children_created: u32,
 }
 

@@ -52,8 +52,8 @@ pub(super) async fn list(
 
 /// The part of a list after a cursor, and the cursor for the next page.
 ///
-/// A cursor is the last path of the page with its sort key in front, as `-3,-1,0/locks/a`, so that the next page is right even if that lock or
-/// queue is gone. The key is left out in lists that are sorted by path.
+/// A cursor is the sort key and path of the previous row, such as `-3,-1,0/locks/a`. It stays valid if that row is deleted. Lists sorted
+/// by path have no key.
 pub(super) fn page<'a>(
     positions: &'a [ListPosition],
     after: Option<&str>,

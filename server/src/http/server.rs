@@ -32,7 +32,7 @@ const MAX_HEADER_BYTES: usize = 16 * 1024;
 const MAX_HEADERS: usize = 100;
 /// The kernel closes a connection whose client receives nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// How much the kernel buffers beyond what the client is ready to receive.
+/// The limit for unsent data in the kernel's buffer.
 const MAX_UNSENT_BYTES: u32 = 128 * 1024;
 const TOO_MANY_CONNECTIONS: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 5\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
@@ -148,7 +148,7 @@ fn limit_stalls(listener: &TcpListener) -> std::io::Result<()> {
     socket.set_tcp_notsent_lowat(MAX_UNSENT_BYTES)
 }
 
-/// Raises the number of files that the process may open, often 1,024 by default, as each connection is one of them.
+/// Each connection needs a file descriptor, and the default limit is often 1,024.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let maximum = getrlimit(Resource::Nofile).maximum;

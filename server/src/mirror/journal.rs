@@ -51,7 +51,7 @@ impl Journal {
         self.newest.subscribe()
     }
 
-    /// Up to `limit` events after number `after`, the oldest first, of those at or below `path` that `is_visible` accepts.
+    /// Up to `limit` visible events at or below `path` after number `after`, the oldest first.
     pub fn page(
         &self,
         after: u64,
@@ -67,7 +67,7 @@ impl Journal {
         JournalPage { events, dropped: (oldest - 1).saturating_sub(after), newest: *self.newest.borrow() }
     }
 
-    /// The newest `limit` events of those at or below `path` that `is_visible` accepts.
+    /// The newest `limit` visible events at or below `path`.
     pub fn latest(
         &self,
         path: Option<&ZnodePath>,

@@ -321,7 +321,7 @@ impl PendingReads {
     }
 }
 
-/// Puts as many reads into a batch as keep the answer near the target size.
+/// Sizes batches so that each reply is near the target size.
 #[derive(Debug)]
 struct BatchSizer {
     /// The expected size of a znode's data, learned from the answers.
@@ -365,7 +365,7 @@ impl BatchSizer {
             }
         }
         if let Some(mean) = bytes.checked_div(znodes) {
-            // Follow larger znodes at once, smaller ones slowly.
+            // Raise the estimate at once, and lower it slowly.
             self.data_bytes = if mean > self.data_bytes { mean } else { (self.data_bytes + mean) / 2 };
         }
     }

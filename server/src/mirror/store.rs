@@ -164,7 +164,7 @@ impl Mirror {
         Ok(Node { path, stat, readable, data, truncated: false, acl, recipe: None, part_of: None })
     }
 
-    /// Lets the follower read znodes again whose ACLs have changed, because that fires no watch.
+    /// Rereads znodes after an ACL change, which fires no watch.
     pub async fn read_again(&self, paths: Vec<ZnodePath>) {
         // The next session scans the whole tree anyway.
         let Some(reader) = self.reader() else { return };
@@ -259,13 +259,13 @@ impl Writer {
         });
     }
 
-    /// Publishes what changes with time alone, such as rates.
+    /// Publishes time-dependent values, such as rates.
     pub(super) fn tick(&self) {
         self.mirror.publish(|newest| newest.tick(clock::now()));
     }
 }
 
-/// Decides when a tree that has shrunk is packed, which costs time but frees memory.
+/// Decides when to repack a shrunken tree, which costs time but frees memory.
 #[derive(Debug, Default)]
 struct PackingPolicy {
     /// The largest size of the tree since it was packed.

@@ -58,7 +58,7 @@ impl ReadLimits {
         }
     }
 
-    /// The size of answers to aim at.
+    /// The target size of a reply.
     pub(super) fn batch_bytes(&self) -> usize {
         let (min, max) = Self::BATCH_BYTES;
         if self.requests_per_second >= Self::UNLIMITED {

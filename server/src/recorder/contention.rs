@@ -117,7 +117,7 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
     locks.into_iter().flat_map(limit_sessions).collect()
 }
 
-/// Adds waits to the columns of a time.
+/// Adds waits to the columns that contain a time.
 pub(super) fn save(transaction: &Transaction<'_>, waits: &[Wait], at: Timestamp) -> rusqlite::Result<()> {
     for (width, keep) in COLUMNS {
         let start = at.0 - at.0.rem_euclid(width);

@@ -1,4 +1,4 @@
-//! Incidents: findings that last.
+//! Turns lasting findings into incidents.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Samples a cluster once a second: how long its clients are blocked, and which findings last.
+//! Samples the blocked time and the findings of a cluster once a second.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The files of a recording: which time each of them covers, the gaps between them, and which of them are deleted.
+//! The index of the recording files, with their time ranges, gaps and retention.
 
 use std::collections::BTreeSet;
 use std::fs::read_dir;

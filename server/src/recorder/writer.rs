@@ -1,6 +1,6 @@
 //! The thread that records one cluster. It compares each revision with the one before it, and writes the differences once a second.
 //!
-//! Whenever it cannot continue a file, for example after an error, it begins a new one with everything that exists then.
+//! After an error it starts a new file with a full snapshot.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -34,7 +34,7 @@ const TICKS_PER_MINUTE: u64 = 60;
 const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
 /// How many samples of queues are written in each interval.
 const MAX_SAMPLES: usize = 50;
-/// How much a file grows after its first commit, and how long it is continued.
+/// The limits for a file's growth after its snapshot, and for its age.
 const MAX_FILE_GROWTH: i64 = 32 * 1024 * 1024;
 const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -50,7 +50,7 @@ pub(super) struct RecordingThread {
     /// The last time at which `newest` was current.
     seen_until: Timestamp,
     recording: Option<Recording>,
-    /// Why the next file does not continue the last one.
+    /// The cause of the gap before the next file.
     cause: Option<String>,
     next_attempt: Instant,
     last_tick: ClockReading,
@@ -143,7 +143,7 @@ impl RecordingThread {
         }
     }
 
-    /// Writes what happened since the last recorded revision.
+    /// Writes the changes since the last recorded revision.
     fn record(&mut self, missed: u64) -> Result<(), Error> {
         let (newest, at) = (self.newest.clone(), self.seen_until);
         let Some(recording) = &mut self.recording else { return self.resume() };
@@ -167,7 +167,7 @@ impl RecordingThread {
             recording.file.add_gap(gap)?;
         }
         drop(periods);
-        // Without a change of the tree, a lock was only recognised.
+        // If the tree is unchanged, the lock existed before and was only recognised now.
         let is_observed = gap.is_none() && !recording.revision.tree.is_same(&newest.tree);
         let changes = RecordedChanges::between(&recording.revision, &newest);
         for change in changes.znodes {
@@ -241,7 +241,7 @@ impl RecordingThread {
         if is_full { self.begin_file() } else { Ok(()) }
     }
 
-    /// Begins a file with everything that exists now.
+    /// Starts a file with a full snapshot.
     fn begin_file(&mut self) -> Result<(), Error> {
         let folder = &self.recorder.folder;
         create_private_folder(folder)?;
@@ -350,7 +350,7 @@ impl Recording {
         Ok(())
     }
 
-    /// Writes why znodes ended in the second before this one. By now the mirror has read everything that was deleted with them.
+    /// Writes the causes of the previous second's deletions. By now the mirror has read all znodes that were deleted together.
     fn write_causes(&mut self, mirror: &Mirror) -> Result<(), Error> {
         let ended = std::mem::take(&mut self.ended[1]);
         self.ended.swap(0, 1);

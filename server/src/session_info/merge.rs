@@ -81,8 +81,8 @@ impl SessionMerger {
     }
 }
 
-/// Whether the client has sent nothing for longer than a connected client does: it pings after a third of its timeout. Without this
-/// check, clients of servers that the connect string does not name would count as disconnected.
+/// Whether the client has missed its ping, which is due after a third of the timeout. Without this check, clients of servers outside the
+/// connect string would count as disconnected.
 fn is_silent(remaining_ms: i64, timeout_ms: i64) -> bool {
     timeout_ms.saturating_sub(remaining_ms) > timeout_ms / 3 + MAX_TICK_MS
 }

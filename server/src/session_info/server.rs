@@ -165,7 +165,7 @@ impl PolledServer {
         answer
     }
 
-    /// Says what failed and how to repair it. `errors` are those of the four-letter words.
+    /// Describes the failure and its fix. `errors` come from the four-letter words.
     fn describe_problem(&self, errors: &[(&str, QueryError)]) -> String {
         let admin = match &self.admin {
             None => "The AdminServer is turned off in the console's configuration (`admin`).".to_owned(),

@@ -107,7 +107,7 @@ impl Subscriptions {
         past.collect()
     }
 
-    /// Sends all views of the past again, because the user may see more or less of them.
+    /// Resends all views of the past after a change of the user's visibility.
     pub(super) fn repeat_past_views(&mut self) {
         self.subscriptions.values_mut().for_each(|subscription| subscription.is_due = true);
     }

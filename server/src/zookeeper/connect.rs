@@ -1,4 +1,4 @@
-//! Where an ensemble is, and how to connect to it.
+//! The addresses, credentials and TLS settings of an ensemble.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -54,7 +54,7 @@ impl ConnectOptions {
 }
 
 impl TlsFiles {
-    /// Reads the files. Errors: the key below `tls` in the configuration, and what is wrong with its file.
+    /// Reads the files. The error contains the configuration key below `tls` and a message.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
         let file_error =
             |key: &'static str, path: &Path, why: &str| (key, format!("`{}`: {why}", path.display()));

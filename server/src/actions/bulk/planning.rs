@@ -283,7 +283,7 @@ impl ClusterContext {
         Ok((action, plan, requirements))
     }
 
-    /// Refuses people who have the permission neither for the queue nor for any of the selected items.
+    /// Requires the permission for the queue or for at least one selected item.
     fn check_selection(
         &self,
         permissions: &BTreeSet<Permission>,
@@ -306,7 +306,7 @@ impl ClusterContext {
     }
 }
 
-/// Replaces `now` by the current time, so that all items get the same, and passwords by their hashes.
+/// Hashes passwords, and resolves `now` once for all items.
 fn resolve_action(action: BulkAction) -> Result<BulkAction, Refusal> {
     Ok(match action {
         BulkAction::Requeue { priority, not_before } => {

@@ -132,7 +132,7 @@ impl BulkRun {
                     state.consecutive_failures = 0;
                     state.batch_limit = (state.batch_limit * 2).min(self.job.batching.max_items());
                     self.paths_of(&batch).for_each(|path| self.add_committed(path, audit_id, &commit));
-                    // The next transaction depends on restored znodes, and a restoration on the deletion before it.
+                    // Wait for the mirror, because a restore is planned on the result of the previous transaction.
                     if matches!(self.job.plan.action, BulkAction::Delete {} | BulkAction::Restore {}) {
                         let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, &commit);
                         let waiting = self.context.mirror().wait_for(RESULT_TIMEOUT, is_mirrored);
