@@ -85,7 +85,7 @@ impl ConnectionStatus {
 
 const DELAYS_MS: [u32; 6] = [0, 2_000, 5_000, 10_000, 20_000, 30_000];
 
-/// Exponential backoff. The jitter `random` (0 to 1) keeps browsers from reconnecting all at once after a restart.
+/// The backoff. The jitter `random` (0 to 1) keeps browsers from reconnecting all at once after a restart.
 pub fn reconnect_delay_ms(attempt: usize, random: f64) -> u32 {
     let step = DELAYS_MS[attempt.min(DELAYS_MS.len() - 1)];
     let random = random.clamp(0.0, 1.0);

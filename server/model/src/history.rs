@@ -10,7 +10,7 @@ use crate::catalog::Catalog;
 use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
-use crate::recipes::{DetectedLock, DetectedQueue, OrphanedMark};
+use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim};
 use crate::set_entry;
 use crate::tree::{Difference, Tree, names_by_parent};
 
@@ -29,7 +29,7 @@ pub(crate) struct History {
     /// By semaphore.
     pub(crate) stalled_leases: OrdMap<ZnodePath, StalledLease>,
     /// By queue, with the time when each was first seen.
-    pub(crate) orphans: OrdMap<ZnodePath, Arc<Vec<(OrphanedMark, Timestamp)>>>,
+    pub(crate) orphans: OrdMap<ZnodePath, Arc<Vec<(OrphanedClaim, Timestamp)>>>,
     pub(crate) returning_items: OrdMap<ZnodePath, ReturningItems>,
 }
 
@@ -123,7 +123,7 @@ impl History {
         }
         let names = names_by_parent(change.differences);
         for (path, queue) in queues {
-            // Systems requeue at their own pace, and dead letters are meant to stay. Marks among the items look like items.
+            // Systems requeue at their own pace, and dead letters are meant to stay. Claims among the items look like items.
             let is_ignored = queue.recipe.hands_off.is_some()
                 || queue.kind == QueueKind::DeadLetter
                 || queue.taken.as_ref() == Some(&queue.items);
@@ -160,7 +160,7 @@ impl History {
             return;
         };
         let known = self.orphans.get(path).cloned().unwrap_or_default();
-        let since = |orphan: &OrphanedMark| {
+        let since = |orphan: &OrphanedClaim| {
             known.iter().find(|(other, _)| other == orphan).map_or(at, |(_, since)| *since)
         };
         let orphans =

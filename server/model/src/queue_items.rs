@@ -18,10 +18,10 @@ pub(crate) struct QueueItems<'a> {
     directory: &'a Znode,
     member_index: &'a MemberIndex,
     members: &'a Members,
-    marks: Option<&'a Znode>,
+    claims: Option<&'a Znode>,
     /// Both directories as a restricted revision shows them.
     visible_directory: &'a Znode,
-    visible_marks: Option<&'a Znode>,
+    visible_claims: Option<&'a Znode>,
 }
 
 impl<'a> QueueItems<'a> {
@@ -29,16 +29,16 @@ impl<'a> QueueItems<'a> {
     pub(crate) fn of(tree: &'a Tree, indexes: &'a MemberIndexes, queue: &'a DetectedQueue) -> Option<Self> {
         let member_index: &MemberIndex = indexes.get(&queue.items)?;
         let members = member_index.members(queue.item_kind)?;
-        let marks = queue.taken.as_ref().and_then(|path| tree.get(path));
+        let claims = queue.taken.as_ref().and_then(|path| tree.get(path));
         let directory = tree.get(&queue.items)?;
-        let (visible_directory, visible_marks) = (directory, marks);
-        Some(Self { queue, directory, member_index, members, marks, visible_directory, visible_marks })
+        let (visible_directory, visible_claims) = (directory, claims);
+        Some(Self { queue, directory, member_index, members, claims, visible_directory, visible_claims })
     }
 
     /// Omits items that a restricted tree does not contain.
     pub(crate) fn visible_in(self, tree: &'a Tree) -> Option<Self> {
-        let visible_marks = self.queue.taken.as_ref().and_then(|path| tree.get(path));
-        Some(Self { visible_directory: tree.get(&self.queue.items)?, visible_marks, ..self })
+        let visible_claims = self.queue.taken.as_ref().and_then(|path| tree.get(path));
+        Some(Self { visible_directory: tree.get(&self.queue.items)?, visible_claims, ..self })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -119,14 +119,14 @@ impl<'a> QueueItems<'a> {
         serde_json::from_slice(origin.data()).ok()
     }
 
-    /// The mark of the consumer that has taken an item, and its session.
+    /// The claim of the consumer that has taken an item, and its session.
     pub(crate) fn taken(&self, name: &str) -> Option<(ZnodePath, Option<SessionId>)> {
-        let mark = self.mark_name(name);
-        let owner = self.marks?.child(&mark)?.stat().owner();
-        Some((self.queue.taken.as_ref()?.child(&mark).ok()?, owner))
+        let claim = self.claim_name(name);
+        let owner = self.claims?.child(&claim)?.stat().owner();
+        Some((self.queue.taken.as_ref()?.child(&claim).ok()?, owner))
     }
 
-    fn mark_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
+    fn claim_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
         match self.queue.item_kind {
             MemberKind::TaskflowJob => Cow::Owned(format!("{name}{TASKFLOW_CLAIM_SUFFIX}")),
             _ => Cow::Borrowed(name),
@@ -136,21 +136,21 @@ impl<'a> QueueItems<'a> {
     fn job_owner(&self, name: &str) -> Option<String> {
         (self.queue.item_kind == MemberKind::TaskflowJob).then_some(())?;
         let claim: Value =
-            serde_json::from_slice(self.visible_marks?.child(&self.mark_name(name))?.data()).ok()?;
+            serde_json::from_slice(self.visible_claims?.child(&self.claim_name(name))?.data()).ok()?;
         claim.get("owner")?.as_str().and_then(displayable)
     }
 
-    /// The first taken items: the item, its mark, and the stat of the mark.
+    /// The first taken items: the item, its claim, and the stat of the claim.
     pub(crate) fn taken_items(&self, limit: usize) -> impl Iterator<Item = (ZnodePath, ZnodePath, &'a Stat)> {
         let is_job = self.queue.item_kind == MemberKind::TaskflowJob;
-        let item = move |mark: &'a str| {
-            if is_job { mark.strip_suffix(TASKFLOW_CLAIM_SUFFIX) } else { Some(mark) }
+        let item = move |claim: &'a str| {
+            if is_job { claim.strip_suffix(TASKFLOW_CLAIM_SUFFIX) } else { Some(claim) }
         };
-        let marks = self.marks.into_iter().flat_map(Znode::children);
-        let marks = marks.filter_map(move |(name, mark)| Some((item(name)?, name, mark))).take(limit);
-        marks.filter(|(item, ..)| self.directory.child(item).is_some()).filter_map(|(item, name, mark)| {
+        let claims = self.claims.into_iter().flat_map(Znode::children);
+        let claims = claims.filter_map(move |(name, claim)| Some((item(name)?, name, claim))).take(limit);
+        claims.filter(|(item, ..)| self.directory.child(item).is_some()).filter_map(|(item, name, claim)| {
             let (item, taken) = (self.queue.items.child(item), self.queue.taken.as_ref()?.child(name));
-            Some((item.ok()?, taken.ok()?, mark.stat()))
+            Some((item.ok()?, taken.ok()?, claim.stat()))
         })
     }
 

@@ -26,7 +26,9 @@ mod release;
 mod systems;
 mod zookeeper;
 
-pub(crate) use detected::{DetectedLock, DetectedQueue, DetectedRecipe, Detection, OrphanedMark, TakenItems};
+pub(crate) use detected::{
+    DetectedLock, DetectedQueue, DetectedRecipe, Detection, OrphanedClaim, TakenItems,
+};
 pub(crate) use release::{IdentityPin, ReleaseRule};
 pub(crate) use zookeeper::kind_by_name;
 
@@ -152,9 +154,9 @@ enum Structure {
 /// The location of a queue's items and of its consumers' claims.
 #[derive(Clone, Copy)]
 enum QueueLayout {
-    /// The items are the children of this kind. There are no marks.
+    /// The items are the children of this kind. There are no claims.
     Children(MemberKind),
-    /// As `Children`, with marks in a lock path beside the queue if it was built with one.
+    /// As `Children`, with claims in a lock path beside the queue if it was built with one.
     Curator,
     /// kazoo's `LockingQueue`: in the subdirectories `entries` and `taken`.
     Kazoo,

@@ -21,7 +21,7 @@ fn queue_finding(
     Finding::new(code, severity, FindingSubject::Queue(queue.clone()), sentence, members)
 }
 
-/// Marks of consumers whose items do not exist. Curator deletes an item before its mark, so they are ignored for some seconds.
+/// Claims of consumers whose items do not exist. Curator deletes an item before its claim, so they are ignored for some seconds.
 pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
     for (path, orphans) in &state.history.orphans {
@@ -111,7 +111,7 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let mut taken: Vec<_> =
             items.taken_items(if has_long { TakenItems::MAX_SCANNED } else { MAX_REPORTED }).collect();
         taken.sort_by_key(|(_, _, stat)| stat.ctime);
-        for (item, mark, stat) in taken.into_iter().take(MAX_REPORTED) {
+        for (item, claim, stat) in taken.into_iter().take(MAX_REPORTED) {
             let client = stat.owner().and_then(|session| state.session_report.clients.get(&session));
             let is_disconnected = client.is_some_and(|client| client.connected == Some(false));
             let (code, severity) = match (is_long(stat.ctime), is_disconnected) {
@@ -134,13 +134,13 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 stat.ctime,
                 describe_consumer(state, stat)
             );
-            found.push(queue_finding(path, code, severity, sentence, vec![item, mark]));
+            found.push(queue_finding(path, code, severity, sentence, vec![item, claim]));
         }
     }
 }
 
-fn describe_consumer(state: &ClusterState, mark: &Stat) -> String {
-    let Some(session) = mark.owner() else { return "an unknown consumer".to_owned() };
+fn describe_consumer(state: &ClusterState, claim: &Stat) -> String {
+    let Some(session) = claim.owner() else { return "an unknown consumer".to_owned() };
     match state.session_report.client_address(session) {
         Some(client) => format!("{client} (session {session})"),
         None => format!("session {session}"),

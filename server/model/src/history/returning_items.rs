@@ -1,6 +1,6 @@
 //! Detects returning (poison) items: a consumer takes one, fails, and puts it back.
 //!
-//! If a consumer returns an item by deleting its mark, the item's znode stays. Other consumers delete the item and create a new one, which
+//! If a consumer returns an item by deleting its claim, the item's znode stays. Other consumers delete the item and create a new one, which
 //! is recognised by its data, unless two items had the same data at the same time.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -101,10 +101,10 @@ impl ReturningItems {
             self.item_created(queue.item_kind, id, data, at);
         }
         let Some(taken) = &queue.taken else { return };
-        let mark = |tree: &Tree, name: &str| Some(tree.get(taken)?.child(name)?.stat().czxid);
+        let claim = |tree: &Tree, name: &str| Some(tree.get(taken)?.child(name)?.stat().czxid);
         for name in names(taken) {
-            let Some(old) = mark(before, name) else { continue };
-            if mark(after, name) != Some(old)
+            let Some(old) = claim(before, name) else { continue };
+            if claim(after, name) != Some(old)
                 && let (Some((item, _)), Some((same, _))) = (child(old_items, name), child(new_items, name))
                 && item == same
             {

@@ -101,9 +101,9 @@ impl<'a> Directory<'a> {
 
     /// The number of children that the recipe creates beside the members.
     fn companions(&self, kind: MemberKind) -> usize {
-        let marks = kind.mark_kind().map_or(0, |marks| self.member_count(marks));
+        let claims = kind.claim_kind().map_or(0, |claims| self.member_count(claims));
         let companion = kind.companion_name().and_then(|name| self.znode.child(name));
-        marks + usize::from(companion.is_some_and(|znode| kind.is_companion(znode)))
+        claims + usize::from(companion.is_some_and(|znode| kind.is_companion(znode)))
     }
 
     /// The number of children that are of none of these kinds, and the name of one of them if [`Self::foreign_names`] finds one.
@@ -124,8 +124,8 @@ impl<'a> Directory<'a> {
         let is_foreign = move |name: &Name, znode: &Znode| {
             let is_companion = own.iter().any(|kind| kind.companion_name() == Some(&**name));
             let child = classify_child(declared.map(Arc::as_ref), name, znode).map(|child| child.kind);
-            let is_mark = child.is_some() && own.iter().any(|kind| kind.mark_kind() == child);
-            !is_companion && !is_mark && child.is_none_or(|child| !own.contains(&child))
+            let is_claim = child.is_some() && own.iter().any(|kind| kind.claim_kind() == child);
+            !is_companion && !is_claim && child.is_none_or(|child| !own.contains(&child))
         };
         let children = self.znode.child_map();
         let ends = children.iter().take(MAX_SCANNED).chain(children.iter().rev().take(MAX_SCANNED));

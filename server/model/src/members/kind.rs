@@ -222,8 +222,8 @@ impl MemberKind {
         znode.is_ephemeral() == (self == Self::RubyBallot)
     }
 
-    /// The kind of the marks that a recipe creates beside its items while they are processed.
-    pub(crate) fn mark_kind(self) -> Option<Self> {
+    /// The kind of the claims that a recipe creates beside its items while they are processed.
+    pub(crate) fn claim_kind(self) -> Option<Self> {
         match self {
             Self::SimpleItem => Some(Self::SolrResponse),
             Self::TaskflowJob => Some(Self::TaskflowClaim),

@@ -1,7 +1,7 @@
-//! Returning an item that a consumer has taken: its mark is deleted, so that others can take the item.
+//! Returning an item that a consumer has taken: its claim is deleted, so that others can take the item.
 //!
 //! The tree does not show whether the consumer is still processing the item, so this is allowed only if the servers report that its session
-//! has no connection, or by force. Another consumer may create a mark with the same name, so the mark's own data is written back to it
+//! has no connection, or by force. Another consumer may create a claim with the same name, so the claim's own data is written back to it
 //! first to detect a change. No client watches that data.
 
 use zooscope_protocol::action::{Confirmation, GiveBack, ReturnPosition};
@@ -21,18 +21,18 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
              nothing to return. Add the item again if it was lost",
         ));
     }
-    let Some((mark, session)) = item.items.taken(&item.item.name) else {
+    let Some((claim, session)) = item.items.taken(&item.item.name) else {
         return Err(Refusal::new(
             RefusalCode::NotTaken,
             "no consumer has taken the item, so it is already available",
         ));
     };
-    let mark_znode = state.tree.get(&mark).ok_or_else(|| not_item(&target.path))?;
+    let claim_znode = state.tree.get(&claim).ok_or_else(|| not_item(&target.path))?;
     let is_disconnected = is_disconnected(state, session);
     if !is_disconnected && !action.force {
         return Err(owner_alive(state, session));
     }
-    let version = mark_znode.stat().version;
+    let version = claim_znode.stat().version;
     let keep_or_move = match action.to {
         ReturnPosition::Same => Step::Check { path: target.path.clone(), version: target.version },
         ReturnPosition::Tail => {
@@ -44,7 +44,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     let owner = session.map_or_else(|| "nobody".to_owned(), |session| format!("session {session}"));
     guards.push(PlanMessage::new(
         "same_mark",
-        format!("Its mark `{mark}` was created by {owner} in transaction {}.", mark_znode.stat().czxid),
+        format!("Its mark `{claim}` was created by {owner} in transaction {}.", claim_znode.stat().czxid),
     ));
     guards.push(PlanMessage::new(
         "touched",
@@ -71,19 +71,19 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     };
     Ok(Draft {
         steps: vec![
-            Step::Touch { path: mark.clone(), version },
+            Step::Touch { path: claim.clone(), version },
             keep_or_move,
-            Step::Delete { path: mark.clone(), version },
+            Step::Delete { path: claim.clone(), version },
         ],
         guards,
         warnings: warnings(&item, action, is_disconnected),
         effects: vec![PlanMessage::new(code, effect), same_content(item.item.size)],
-        identities: vec![expected_znode(&target.path, item.znode), expected_znode(&mark, mark_znode)],
+        identities: vec![expected_znode(&target.path, item.znode), expected_znode(&claim, claim_znode)],
         ..Draft::new(item.queue_path, confirm)
     })
 }
 
-/// Whether the servers report that the owner of a mark has no connection. The owner of a persistent mark is unknown.
+/// Whether the servers report that the owner of a claim has no connection. The owner of a persistent claim is unknown.
 fn is_disconnected(state: &ClusterState, session: Option<SessionId>) -> bool {
     const MAX_REPORT_AGE_MS: u64 = 15_000;
     let client = session.and_then(|session| state.session_report.clients.get(&session));

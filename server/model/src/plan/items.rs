@@ -78,11 +78,11 @@ impl<'a> QueuedItem<'a> {
     }
 
     pub(super) fn check_not_taken(&self, policy: TakenPolicy) -> Result<(), Refusal> {
-        let mark = self.items.taken(&self.item.name).filter(|_| policy == TakenPolicy::Refuse);
-        let Some((mark, session)) = mark else { return Ok(()) };
+        let claim = self.items.taken(&self.item.name).filter(|_| policy == TakenPolicy::Refuse);
+        let Some((claim, session)) = claim else { return Ok(()) };
         let consumer = session.map_or_else(String::new, |session| format!(" by session {session}"));
         let detail = format!(
-            "the item is taken{consumer} (`{mark}`): if it were moved now, it would be processed twice. Wait until the consumer has \
+            "the item is taken{consumer} (`{claim}`): if it were moved now, it would be processed twice. Wait until the consumer has \
              finished, or stop it; the item becomes available when its session ends"
         );
         Err(Refusal::new(RefusalCode::Taken, detail))

@@ -68,7 +68,7 @@ fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
     let mut child = None;
     for directory in successors(Some(znode.clone()), ZnodePath::parent) {
         let candidates =
-            [Some(directory.clone()), outer_directory(&directory), queue_of_marks(state, &directory)];
+            [Some(directory.clone()), outer_directory(&directory), queue_of_claims(state, &directory)];
         for path in candidates.into_iter().flatten() {
             let Some(subject) = LockOrQueue::at(state, &path) else { continue };
             let is_member = subject.has_member(state, &path, child.as_ref().unwrap_or(&directory));
@@ -81,8 +81,8 @@ fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
     None
 }
 
-/// The queue whose consumers mark their items in this directory beside it.
-fn queue_of_marks(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
+/// The queue whose consumers claim their items in this directory beside it.
+fn queue_of_claims(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
     let mut names = LOCK_PATH_SUFFIXES.iter().filter_map(|suffix| directory.name().strip_suffix(suffix));
     names.find_map(|name| {
         let path = directory.parent()?.child(name).ok()?;

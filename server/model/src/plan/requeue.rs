@@ -1,6 +1,6 @@
 //! Requeues an item: one transaction replaces it with a copy at the tail or the head.
 //!
-//! If consumers mark the items that they have taken, the transaction creates and deletes the mark, so it fails if a consumer has the item. The
+//! If consumers claim items, the transaction creates and deletes the claim, so it fails if a consumer has the item. The
 //! name keeps its priority, time or id unless another one is requested, and never grows (CURATOR-56).
 
 use zooscope_protocol::action::{QueueEnd, Requeue};

@@ -57,8 +57,8 @@ pub fn is_item_free(state: &ClusterState, action: &Action) -> Option<bool> {
     let target = followed_target(action)?;
     let item = state.returning_item(&target.path, target.czxid)?;
     let (_, queue) = queue_with_items(state, &target.path.parent()?)?;
-    let mark = queue.taken.as_ref().and_then(|taken| state.tree.get(taken)?.child(&item.znode.name));
-    Some(item.away_since.is_none() && mark.is_none())
+    let claim = queue.taken.as_ref().and_then(|taken| state.tree.get(taken)?.child(&item.znode.name));
+    Some(item.away_since.is_none() && claim.is_none())
 }
 
 fn followed_target(action: &Action) -> Option<&Target> {

@@ -49,7 +49,7 @@ pub(crate) struct DetectedQueue {
     /// The directory of the items.
     pub(crate) items: ZnodePath,
     pub(crate) item_kind: MemberKind,
-    /// The directory in which consumers mark the items that they have taken.
+    /// The directory in which consumers claim items.
     pub(crate) taken: Option<ZnodePath>,
     pub(crate) depth: u32,
     pub(crate) taken_items: TakenItems,
@@ -57,9 +57,9 @@ pub(crate) struct DetectedQueue {
     pub(crate) findings: Vec<Finding>,
 }
 
-/// The mark of a consumer whose item does not exist.
+/// The claim of a consumer whose item does not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct OrphanedMark {
+pub(crate) struct OrphanedClaim {
     pub(crate) path: ZnodePath,
     pub(crate) czxid: Zxid,
 }
@@ -172,7 +172,7 @@ impl QueueLayout {
         }
     }
 
-    /// The directory of the items, their kind, and the directory of the marks.
+    /// The directory of the items, their kind, and the directory of the claims.
     fn locate(self, directory: &Directory<'_>) -> Option<(ZnodePath, MemberKind, Option<ZnodePath>)> {
         let path = directory.path.clone();
         Some(match self {
@@ -186,23 +186,23 @@ impl QueueLayout {
     }
 }
 
-/// The items that consumers have taken, according to their marks. The numbers are `None` if consumers set no marks.
+/// The items that consumers have taken, according to their claims. The numbers are `None` if consumers set no claims.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct TakenItems {
     pub(crate) in_flight: Option<u32>,
     pub(crate) consumers: Option<u32>,
     /// When the first of them was taken.
     pub(crate) since: Option<Timestamp>,
-    pub(crate) orphans: Vec<OrphanedMark>,
+    pub(crate) orphans: Vec<OrphanedClaim>,
 }
 
 impl TakenItems {
-    /// Beyond this number marks are only counted.
+    /// Beyond this number claims are only counted.
     pub(crate) const MAX_SCANNED: usize = 1_000;
     const NONE: Self = Self { in_flight: Some(0), consumers: Some(0), since: None, orphans: Vec::new() };
 
     fn scan(directory: &Directory<'_>, items_path: &ZnodePath, taken: &ZnodePath) -> Option<Self> {
-        let (items, marks) = (directory.tree.get(items_path)?, directory.tree.get(taken)?);
+        let (items, claims) = (directory.tree.get(items_path)?, directory.tree.get(taken)?);
         let index = directory.member_indexes.get(taken);
         let kinds = [MemberKind::KazooTaken, MemberKind::CuratorItemLock, MemberKind::TaskflowClaim];
         let Some(members) = kinds.into_iter().find_map(|kind| index?.members(kind)) else {
@@ -214,15 +214,15 @@ impl TakenItems {
         let (mut orphans, mut since) = (Vec::new(), None::<Timestamp>);
         let mut sessions = BTreeSet::<SessionId>::new();
         for position in members.ordered.iter().take(Self::MAX_SCANNED) {
-            let Some(mark) = marks.child(&position.name).map(Znode::stat) else { continue };
-            sessions.extend(mark.owner());
+            let Some(claim) = claims.child(&position.name).map(Znode::stat) else { continue };
+            sessions.extend(claim.owner());
             let item =
                 if taken == items_path { position.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX) } else { None };
             if items.child(item.unwrap_or(&position.name)).is_none() {
                 let path = taken.child(&position.name).ok();
-                orphans.extend(path.map(|path| OrphanedMark { path, czxid: mark.czxid }));
+                orphans.extend(path.map(|path| OrphanedClaim { path, czxid: claim.czxid }));
             } else {
-                since = Some(since.map_or(mark.ctime, |since| since.min(mark.ctime)));
+                since = Some(since.map_or(claim.ctime, |since| since.min(claim.ctime)));
             }
         }
         Some(Self {

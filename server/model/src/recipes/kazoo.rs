@@ -174,7 +174,7 @@ pub(super) const QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `LockingQueue`. The data of a mark is the consumer's uuid. If a consumer dies, its entry is free again.
+/// `LockingQueue`. The data of a claim is the consumer's uuid. If a consumer dies, its entry is free again.
 pub(super) const LOCKING_QUEUE: Recipe = Recipe {
     names: &["kazoo.LockingQueue"],
     structure: Structure::Queue(QueueKind::Locking, QueueLayout::Kazoo),

@@ -320,7 +320,7 @@ fn orphaned_mark_is_reported_when_it_stays() {
     let now = zk.revision();
     let queue = views::queue(&now, &at("/q")).unwrap();
     assert_eq!((queue.in_flight, queue.consumers), (Some(1), Some(1)));
-    // Curator's consumer deletes the item, and then its mark.
+    // Curator's consumer deletes the item, and then its claim.
     zk.delete("/q/queue-0000000000");
     let deleted = with_tree(&now, zk.tree.clone());
     assert_eq!(find(&after_seconds(now, 9), "taken_orphan"), None);
@@ -332,8 +332,8 @@ fn orphaned_mark_is_reported_when_it_stays() {
     assert_eq!(expect_finding(&later, "taken_orphan").members, [at("/q-locks/queue-0000000000")]);
     zk.delete("/q-locks/queue-0000000000");
     zk.ephemeral("/q-locks/queue-0000000000", 8);
-    let marked_again = with_tree(&later, zk.tree.clone());
-    assert_eq!(find(&marked_again, "taken_orphan"), None, "it is a new mark");
+    let claimed_again = with_tree(&later, zk.tree.clone());
+    assert_eq!(find(&claimed_again, "taken_orphan"), None, "it is a new mark");
     // An empty directory with such a name may be an unrelated mutex.
     zk.delete("/q-locks/queue-0000000000");
     let queue = views::queue(&zk.revision(), &at("/q")).unwrap();

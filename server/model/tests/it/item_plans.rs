@@ -155,7 +155,7 @@ fn give_back(
 
 #[test]
 fn taken_item_is_returned_if_owner_is_gone_or_forced() {
-    for (file, queue, mark, session) in [
+    for (file, queue, claim, session) in [
         (
             "kazoo-2.11-locking-queue",
             "/r/kazoo-2.11/lqueue",
@@ -189,9 +189,9 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         assert_eq!(
             plan.steps,
             [
-                Step::Touch { path: at(mark), version: 0 },
+                Step::Touch { path: at(claim), version: 0 },
                 Step::Check { path: item.clone(), version: 0 },
-                Step::Delete { path: at(mark), version: 0 },
+                Step::Delete { path: at(claim), version: 0 },
             ],
             "{file}"
         );

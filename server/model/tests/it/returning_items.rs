@@ -126,12 +126,12 @@ fn repeatedly_returned_entry_is_reported() {
     let mut zk = TestTree::default();
     (0..2).for_each(|number| zk.create(&format!("/q/entries/entry-100-{number:010}"), 0, b""));
     let mut now = zk.revision();
-    let mark = "/q/taken/entry-100-0000000000";
+    let claim = "/q/taken/entry-100-0000000000";
     for round in 0..5 {
         assert_eq!(find(&now, CODE), None, "{round}");
-        zk.ephemeral(mark, 7);
+        zk.ephemeral(claim, 7);
         now = zk.after(&now);
-        zk.delete(mark);
+        zk.delete(claim);
         now = zk.after(&now);
     }
     let finding = expect_finding(&now, CODE);
@@ -139,16 +139,16 @@ fn repeatedly_returned_entry_is_reported() {
     assert_eq!(finding.members, [at("/q/entries/entry-100-0000000000")]);
     assert_contains(&finding.sentence, "at least 5 times");
     // An action on it waits until it is free. One on another taken item is refused.
-    zk.ephemeral(mark, 7);
+    zk.ephemeral(claim, 7);
     zk.ephemeral("/q/taken/entry-100-0000000001", 8);
     now = zk.after(&now);
     let actions = [0, 1].map(|index| Action::Requeue(Target::from(&item(&now, "/q", index)).into()));
     assert_eq!(try_plan_following(&now, &actions[1]), Err(RefusalCode::Taken));
     assert_eq!((is_item_free(&now, &actions[0]), is_item_free(&now, &actions[1])), (Some(false), None));
     let plan = try_plan_following(&now, &actions[0]).unwrap();
-    assert!(matches!(&plan.steps[0], Step::TryLock { path } if *path == at(mark)), "{:?}", plan.steps);
+    assert!(matches!(&plan.steps[0], Step::TryLock { path } if *path == at(claim)), "{:?}", plan.steps);
     assert_eq!(try_plan(&now, &actions[0]), Err(RefusalCode::Taken), "without following it");
-    zk.delete(mark);
+    zk.delete(claim);
     now = zk.after(&now);
     assert_eq!(is_item_free(&now, &actions[0]), Some(true));
     // The consumer finishes the item.
