@@ -72,7 +72,7 @@ impl ConnectionStatus {
             Self::Past { in_gap: true } => {
                 "The console recorded nothing at this moment. This page shows the last known state before it."
             }
-            Self::Live(_) => "All data is up to date. The time shows ZooKeeper's last answer.",
+            Self::Live(_) => "All data is up to date. The number is the time since ZooKeeper last answered.",
             Self::Stale(_) => {
                 "The console has lost ZooKeeper or is loading all znodes again. The data may be outdated."
             }

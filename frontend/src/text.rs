@@ -29,7 +29,7 @@ pub const NO_LOCKS_BODY: &str = "Locks of kazoo, Curator and the ZooKeeper recip
 pub const NO_LOCK_BODY: &str = "No client holds or waits for this lock, or the path is not a lock. This page updates when a client arrives.";
 pub const UNCERTAIN_LOCK: &str = "Type uncertain. Declare it under Recipes to enable actions.";
 pub const NOT_HOLDING: &str = "This client no longer holds the lock.";
-pub const HELD_NOT_SEEN: &str = "This long at most: the console did not see when the lock was acquired.";
+pub const HELD_NOT_SEEN: &str = "An upper bound: the console did not see when the lock was acquired.";
 
 // Queues.
 pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are detected once they contain an item. Declare a queue to see it while it is empty.";
@@ -45,7 +45,7 @@ pub const NOT_READABLE: &str =
     "The console is not allowed to read this znode. Its data and children are unknown.";
 
 // Editor.
-pub const MEMBER_NOT_EDITABLE: &str = "This znode belongs to a lock or queue, which have their own actions.";
+pub const MEMBER_NOT_EDITABLE: &str = "This znode belongs to a lock or queue. Use the actions on its page.";
 pub const TOO_LARGE_TO_EDIT: &str = "Data of more than 1 MB cannot be edited.";
 pub const EDITED_AS_BASE64: &str =
     "A text field would change this data, so it is edited as base64. You can also load a file.";
@@ -53,7 +53,7 @@ pub const DISCARD_UNSAVED: &str = "Discard your unsaved changes?";
 pub const DELETED_MEANWHILE: &str = "This znode was deleted while you were editing it.";
 pub const RECREATED_MEANWHILE: &str = "This znode was deleted and created again while you were editing it.";
 pub const COPY_UNSAVED: &str = "Copy your text to keep it.";
-pub const CONFLICT: &str = "You both changed the same lines. Choose a version of them.";
+pub const CONFLICT: &str = "You both changed the same lines. Choose which version to keep.";
 pub const MERGED: &str = "Both changes are merged.";
 
 /// `author` is unknown if the znode was not changed with this console.

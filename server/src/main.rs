@@ -346,7 +346,7 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
     let ready = |app: &App, address| {
         announce(app, address);
         println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");
-        println!("  The clients log what they do to {}\n", log_path.display());
+        println!("  The clients' log is {}\n", log_path.display());
     };
     let result = async { Ok(serve(Config::load(&flags)?, ready).await?) }.await;
     workload.stop().await;

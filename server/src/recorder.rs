@@ -201,7 +201,7 @@ impl Recorder {
             }
             Ok(Some(records))
         });
-        let too_many = "too many clients in this time; choose a shorter one";
+        let too_many = "too many clients in this time range; choose a shorter one";
         records.await?.ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))
     }
 

@@ -73,7 +73,7 @@ const SHORTCUTS: [(&str, &str); 14] = [
     ("e", "Edit the data of a znode"),
     ("Shift F10", "All actions on a znode"),
     ("n", "New znode"),
-    ("x", "Select item, with Shift a range"),
+    ("x", "Select an item (Shift: a range)"),
     ("Space", "Pause or resume events"),
     ("[  ]", "Previous and next change in the past"),
     ("L", "Return to the present"),

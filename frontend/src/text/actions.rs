@@ -88,7 +88,7 @@ pub const PUT_BODY: &str =
 
 // Editing an ACL.
 pub const ACL_UNKNOWN: &str = "The console may not read this ACL.";
-pub const ACL_WITHOUT_ADMIN: &str = "At least one entry must be allowed to administer.";
+pub const ACL_WITHOUT_ADMIN: &str = "At least one entry needs the ADMIN permission.";
 
 pub fn znode_and_below(below: u64) -> String {
     format!("This znode and the {} below it", format_number(below))

@@ -15,7 +15,7 @@ pub const STEP_UP_PROVIDER_BODY: &str = "Confirm your identity in the new tab, t
 
 // Sessions.
 pub const SIGN_INS_BODY: &str =
-    "You are signed in at these places. End sessions that you don't recognise and change your password.";
+    "These are your active sessions. If you don't recognise one, end it and change your password.";
 
 // Stopped actions.
 pub const FREEZE_BODY: &str = "Nobody can change any cluster until an administrator resumes actions. All users see your name and reason. Live data continues.";

@@ -40,7 +40,7 @@ pub const MEMBERS_HELP: &str = "Regular expression for the whole name. The group
 pub const MEMBERS_PRIORITY_HELP: &str =
     "Regular expression for the whole name, with the groups “priority” and “sequence”.";
 pub const UNIQUE_HELP: &str =
-    "For example because they contain a UUID. Otherwise the directory is checked during a release.";
+    "For example, names that contain a UUID. Otherwise the directory is checked during a release.";
 pub const TRIAL_HINT: &str = "Enter a name, directories and member names to see what matches.";
 pub const CONFIGURED_HINT: &str = "Edit the configuration file and restart the console to change it.";
 

@@ -34,7 +34,7 @@ pub async fn decide_approval(
 ) -> Result<ApprovalBody, Refusal> {
     let reason = decision.reason.trim();
     if reason.chars().count() > 500 {
-        return Err(Refusal::new(RefusalCode::BadRequest, "`reason` has at most 500 characters"));
+        return Err(Refusal::new(RefusalCode::BadRequest, "`reason` must have at most 500 characters"));
     }
     app.authorize_change(principal, Permission::Approve, "approval").await?;
     let request = app.actions.approvals.list().into_iter().find(|request| request.id == id);

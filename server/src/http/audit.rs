@@ -108,7 +108,7 @@ fn own_subject(app: &App, principal: &Principal) -> Option<String> {
 fn parse_filter(subject: Option<String>, query: AuditQuery) -> Result<Filter, Problem> {
     let text = |key: &str, value: Option<String>| match value {
         Some(text) if text.chars().count() > MAX_FILTER_CHARS => {
-            Err(Problem::bad_request(format!("`{key}` has at most {MAX_FILTER_CHARS} characters")))
+            Err(Problem::bad_request(format!("`{key}` must have at most {MAX_FILTER_CHARS} characters")))
         }
         value => Ok(value.filter(|text| !text.is_empty())),
     };

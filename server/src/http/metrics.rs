@@ -175,7 +175,7 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
     }
     add("waiters", "Clients that wait for a lock", &[], f64::from(statistics.waiters));
     let longest = statistics.waiting_since.map_or(0.0, age);
-    add("lock_longest_wait_seconds", "How long the first of them has waited", &[], longest);
+    add("lock_longest_wait_seconds", "The longest current wait for a lock", &[], longest);
     add("queues", "Queues", &[], f64::from(statistics.queues));
     add("queue_items", "Items in all queues", &[], statistics.items as f64);
     let deadlocks = revision.deadlocks().iter().filter(|deadlock| deadlock.confirmed).count();

@@ -36,7 +36,7 @@ pub(super) async fn search(
     let limit = parse_limit(parameters.limit, 100)?;
     let after = parameters.after.as_deref().map(parse_path).transpose()?;
     if parameters.q.len() > MAX_QUERY_BYTES {
-        return Err(Problem::bad_request(format!("`q` has at most {MAX_QUERY_BYTES} bytes")));
+        return Err(Problem::bad_request(format!("`q` must have at most {MAX_QUERY_BYTES} bytes")));
     }
     let searches = &context.app.searches;
     let all = searches.acquire(Some(String::new()), MAX_SEARCHES);

@@ -265,7 +265,7 @@ impl<T: Serialize> EncodedValue<T> {
 /// Checks the limits on rows and queries, and that a view of the past was recorded.
 fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
     if at.is_some() && matches!(view, View::Children(_) | View::Node { .. } | View::Journal { .. }) {
-        let detail = "this view has no past; subscribe to it without `at`";
+        let detail = "this view is not recorded; subscribe to it without `at`";
         return Err(Refusal::new(RefusalCode::BadFrame, detail));
     }
     let (limit, query) = match view {
@@ -287,7 +287,7 @@ fn validate(view: &View, at: Option<Timestamp>) -> Result<(), Refusal> {
         return Err(Refusal::new(RefusalCode::BadFrame, detail));
     }
     if query.len() > 1_000 {
-        return Err(Refusal::new(RefusalCode::BadFrame, "`query` is at most 1000 bytes long"));
+        return Err(Refusal::new(RefusalCode::BadFrame, "`query` must be at most 1000 bytes long"));
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
         let (items, exist) = if old.len() == 1 { ("item is", "exists") } else { ("items are", "exist") };
         let sentence = format!(
             "{} {items} marked as taken but no longer {exist}, for example {}. Either the item was deleted while its consumer processed \
-             it, or the consumer did not delete its mark. The mark is deleted when the session of the consumer ends.",
+             it, or the consumer did not delete its claim. The claim is deleted when the session of the consumer ends.",
             old.len(),
             first.name(),
         );

@@ -35,7 +35,7 @@ fn describe_silent(lock: &WatchedLock<'_>, waiter: &Member, silent: &SilentWaite
         (Some(later), _) => (
             "watches_later",
             format!(
-                "and watches {0}, which is behind it and waits for it, so neither continues (a bug of kazoo before 2.9). End the session \
+                "and watches {0}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). End the session \
                  of {0}, and update kazoo.",
                 later.name(),
             ),
@@ -65,7 +65,7 @@ pub(super) fn watches_later(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         found.extend(state.stuck_readers(&lock).into_iter().map(|(reader, writer)| {
             let sentence = format!(
-                "{} waits as {} and watches {writer}, which is behind it and waits for it, so neither continues (a bug of kazoo before \
+                "{} waits as {} and watches {writer}, which is behind it and waits for it, so neither continues (a bug in kazoo before \
                  2.9). Delete {writer}, or end its session, and update kazoo.",
                 describe_member(&reader),
                 reader.name,

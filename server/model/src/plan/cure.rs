@@ -75,14 +75,14 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
             stalled.lease.name()
         ),
         effects: [
-            ("counts_again", "The client of another pending lease acquires it if the semaphore has a free place.".to_owned()),
+            ("counts_again", "The client of another pending lease acquires it if the semaphore has a free slot.".to_owned()),
             ("queues_again", "The client of this lease notices the deletion, and tries again at the tail.".to_owned()),
         ],
     });
     let watched = state.watched_locks().filter(|lock| lock.directory.path == path);
     let writers = watched.flat_map(|lock| state.stuck_readers(&lock)).map(|(reader, writer)| LockCure {
         reason: format!(
-            "{} watches {}, which is behind it and waits for it, so neither continues (a bug of kazoo before 2.9). The reader looks like \
+            "{} watches {}, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). The reader looks like \
              the holder, but no client holds the lock.",
             reader.name, writer.name
         ),

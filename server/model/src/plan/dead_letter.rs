@@ -107,7 +107,7 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
         Step::Move { from: target.path.clone(), prefix: origin.prefix.clone() },
     ]);
     let sentence = format!(
-        "A consumer processes the item again. It was moved here because: {}. Make sure that this cause was removed.",
+        "A consumer processes the item again. It was moved here because: {}. Make sure that the cause is fixed.",
         origin.reason
     );
     draft.warnings.push(PlanMessage::new("handled_again", sentence));

@@ -124,7 +124,7 @@ impl SessionHoldings<'_> {
                         "Each znode has the listed czxid and version, and its owner is session {session}."
                     ),
                 ),
-                PlanMessage::new("still_holder", "The session holds with each of them."),
+                PlanMessage::new("still_holder", "Each znode is still a holder."),
                 PlanMessage::new(
                     "all_or_none",
                     "All are released in one transaction. If one of them has changed, none is released.",

@@ -17,7 +17,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     item.check_movable()?;
     if item.queue.taken.is_none() {
         return Err(not_allowed(
-            "consumers of this queue do not mark the items that they have taken: they delete an item before they process it, so there is \
+            "consumers of this queue do not record the items that they have taken: they delete an item before they process it, so there is \
              nothing to return. Add the item again if it was lost",
         ));
     }
@@ -44,11 +44,11 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     let owner = session.map_or_else(|| "nobody".to_owned(), |session| format!("session {session}"));
     guards.push(PlanMessage::new(
         "same_mark",
-        format!("Its mark `{claim}` was created by {owner} in transaction {}.", claim_znode.stat().czxid),
+        format!("Its claim `{claim}` was created by {owner} in transaction {}.", claim_znode.stat().czxid),
     ));
     guards.push(PlanMessage::new(
         "touched",
-        "The mark's own data is written back to it first, and the returned stat is compared with what was seen.",
+        "The claim's own data is written back to it first, and the returned stat is compared with the plan.",
     ));
     if is_disconnected && !action.force {
         guards.push(PlanMessage::new(
@@ -93,8 +93,8 @@ fn is_disconnected(state: &ClusterState, session: Option<SessionId>) -> bool {
 
 fn owner_alive(state: &ClusterState, session: Option<SessionId>) -> Refusal {
     let Some(session) = session else {
-        let detail = "the item's mark is persistent, so the console cannot tell whether a consumer is still processing the item. Find out \
-                      who created the mark, or use force if processing the item twice does no harm";
+        let detail = "the item's claim is persistent, so the console cannot tell whether a consumer is still processing the item. Find out \
+                      who created the claim, or use force if processing the item twice does no harm";
         return Refusal::new(RefusalCode::OwnerAlive, detail);
     };
     let client = state.session_report.clients.get(&session);
@@ -119,22 +119,22 @@ fn warnings(item: &QueuedItem<'_>, action: &GiveBack, is_disconnected: bool) -> 
     };
     let old_consumer = match (is_kazoo, action.to) {
         (true, ReturnPosition::Same) => {
-            "What the old consumer of kazoo sees: `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once another one \
+            "In the old kazoo consumer, `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once another one \
              has taken the item, and its `get()` returns the same item again and again until it releases it."
         }
         (true, ReturnPosition::Tail) => {
-            "What the old consumer of kazoo sees: `consume()` raises NoNodeError, and its `get()` returns the old item again and again until it \
+            "In the old kazoo consumer, `consume()` raises NoNodeError, and its `get()` returns the old item again and again until it \
              releases it."
         }
         (false, _) => {
-            "What the old consumer of Curator sees: nothing. Both end without an error, and a running consumer looks for items again only when the \
+            "The old Curator consumer notices nothing. Both consumers finish without an error, and a running consumer looks for items again only when the \
              queue's children change."
         }
     };
     let mut warnings = vec![
         PlanMessage::new("worked_on_twice", processed_twice),
         PlanMessage::new("old_consumer", old_consumer),
-        PlanMessage::new("no_undo", "This cannot be undone: a mark belongs to the session that created it."),
+        PlanMessage::new("no_undo", "This cannot be undone: a claim belongs to the session that created it."),
     ];
     if action.to == ReturnPosition::Tail {
         warnings.push(age_resets());

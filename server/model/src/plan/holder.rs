@@ -172,7 +172,7 @@ impl<'a> LockMember<'a> {
             IdentityPin::UniqueName => ("unique_name", "The name contains a UUID that is never used twice."),
             IdentityPin::Touch | IdentityPin::Never => (
                 "touched",
-                "The znode's own data is written back to it first, and the returned stat is compared with what was seen.",
+                "The znode's own data is written back to it first, and the returned stat is compared with the plan.",
             ),
             IdentityPin::Parent => (
                 "parent_pinned",
@@ -218,8 +218,7 @@ fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
     }
     let taken = path.parent().filter(|parent| parent.name() == "taken").and_then(|taken| taken.parent());
     if taken.is_some_and(|queue| state.queue(&queue).is_some()) {
-        let detail =
-            "this is the mark of an item that a consumer has taken: return the item on the queue's page";
+        let detail = "this is a consumer's claim on an item: return the item on the queue's page";
         return Refusal::new(RefusalCode::NoLock, detail);
     }
     no_lock(path)

@@ -45,7 +45,7 @@ impl<'a> QueuedItem<'a> {
         let mut guards = identity_guards(target);
         guards.extend(self.queue.taken.as_ref().map(|taken| {
             let sentence = format!(
-                "No consumer has taken the item: its mark in `{taken}` is created and deleted in the same transaction."
+                "No consumer has taken the item: its claim in `{taken}` is created and deleted in the same transaction."
             );
             PlanMessage::new("not_taken", sentence)
         }));

@@ -77,7 +77,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
     let unreadable = znodes.iter().filter(|(_, znode)| !znode.readable()).count();
     if unreadable > 0 {
         let sentence = format!(
-            "The console may not read {unreadable} of these znodes. It does not see what is below them, so ACLs there stay as they are."
+            "The console may not read {unreadable} of these znodes. It cannot list their descendants, so ACLs there stay as they are."
         );
         warnings.push(PlanMessage::new("unreadable", sentence));
     }

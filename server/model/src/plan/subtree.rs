@@ -76,10 +76,7 @@ fn draft(state: &ClusterState, target: &Target, limit: TreeLimit) -> Result<Draf
     if znodes.len() > 1 {
         let expected = znodes.len().to_string();
         confirm = Confirmation { what: "the number of znodes".to_owned(), expected };
-        guards.push(PlanMessage::new(
-            "same_subtree",
-            "Each znode below it is the listed one, and there are no others.",
-        ));
+        guards.push(PlanMessage::new("same_subtree", "The subtree contains exactly the listed znodes."));
         effects.push(PlanMessage::new(
             "all_or_none",
             "They are deleted in one transaction: all of them or none.",

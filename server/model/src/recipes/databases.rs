@@ -121,7 +121,7 @@ pub(super) const PATRONI_MEMBERS: Recipe = Recipe {
     names: &["patroni.Members"],
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`members/<name>` ephemeral, beside `initialize`.",
-    hands_off: Some("A member of Patroni writes its znode again and again. Use `patronictl` instead."),
+    hands_off: Some("A Patroni member rewrites its znode regularly. Use `patronictl` instead."),
     directory: &["members"],
     siblings: Siblings::AllOf(&["initialize"]),
     ..Recipe::DEFAULT

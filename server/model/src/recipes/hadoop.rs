@@ -42,7 +42,7 @@ pub(super) const HIVE_LOCK: Recipe = Recipe {
     structure: Structure::Lock(LockKind::ReadWrite, HolderRule::All(MemberKind::HiveLock)),
     layout: "`LOCK-<SHARED, EXCLUSIVE or SEMI_SHARED>-<seq>` below a database, a table or a partition: each one holds.",
     hands_off: Some(
-        "It is a lock of Hive on a table or a partition: use UNLOCK TABLE or end the query. If the HiveServer that its data names no \
+        "It is a Hive lock on a table or a partition: use UNLOCK TABLE or end the query. If the HiveServer that its data names no \
          longer exists, delete the znode with ZooKeeper's own client.",
     ),
     ..Recipe::DEFAULT
@@ -54,7 +54,7 @@ pub(super) const HBASE_TABLE_LOCK: Recipe = Recipe {
     structure: Structure::read_write(MemberKind::SharedLock),
     layout: "`table-lock/<table>/read-<seq>` and `write-<seq>` ephemeral, in one queue.",
     hands_off: Some(
-        "It is a lock of HBase on a table: if it is deleted, the master continues as if it held it. Look at the master's procedures first.",
+        "It is an HBase lock on a table: if it is deleted, the master continues as if it held it. Look at the master's procedures first.",
     ),
     matches: |directory| directory.parent_name() == "table-lock",
     ..Recipe::DEFAULT
@@ -90,7 +90,7 @@ pub(super) const OOZIE_LOCK: Recipe = Recipe {
     structure: Structure::mutex(MemberKind::CuratorLock),
     layout: "`locks/<job>/_c_<uuid>-lock-<seq>` ephemeral below `oozie`: the lowest number holds.",
     hands_off: Some(
-        "It is a lock of Oozie on a job: without it two servers could process the job at once. Kill the job in Oozie instead.",
+        "It is an Oozie lock on a job: without it two servers could process the job at once. Kill the job in Oozie instead.",
     ),
     release: curator::LOCK_RELEASE,
     matches: |directory| {

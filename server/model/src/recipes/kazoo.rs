@@ -59,7 +59,7 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
         pin: IdentityPin::Touch,
         reaction: "The old holder is not notified: kazoo still reports that it has its lease (`is_acquired`).",
         late_release: "If the old holder calls release() later, it returns True and no other lease is affected.",
-        waiter_deleted: "If a place in the inner lock is deleted, more clients than allowed can hold the semaphore.",
+        waiter_deleted: "If a znode of the inner lock is deleted, more clients than allowed can hold the semaphore.",
         ..ReleaseRule::COMMON
     },
     matches: |directory| !has_persistent_leases(directory) && is_semaphore(directory),
@@ -193,7 +193,7 @@ pub(super) const TASKFLOW_JOB_BOARD: Recipe = Recipe {
     structure: Structure::Queue(QueueKind::Locking, QueueLayout::TaskFlow),
     layout: "`job<seq>` persistent, data JSON with a `uuid`, and `job<seq>.lock` ephemeral while a worker has claimed the job.",
     hands_off: Some(
-        "It is a job board of TaskFlow: workers refer to a job by its znode, and keep its state elsewhere under its `uuid`. Post or trash \
+        "It is a TaskFlow job board: workers refer to a job by its znode, and keep its state elsewhere under its `uuid`. Post or trash \
          jobs with TaskFlow.",
     ),
     matches: |directory| directory.path.name() != ".trash",

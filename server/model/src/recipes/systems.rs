@@ -25,7 +25,7 @@ pub(super) const KAFKA_BROKERS: Recipe = Recipe {
     names: &["kafka.Brokers"],
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`brokers/ids/<id>` ephemeral, data JSON with host and port.",
-    hands_off: Some("A broker of Kafka whose znode is deleted is considered dead. Stop the broker instead."),
+    hands_off: Some("A Kafka broker whose znode is deleted is considered dead. Stop the broker instead."),
     directory: &["ids"],
     matches: |directory| directory.parent_name() == "brokers",
     ..Recipe::DEFAULT
@@ -154,7 +154,7 @@ pub(super) const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
     structure: Structure::group(MemberKind::LedgerLock),
     layout: "`underreplication/locks/urL<ledger>` ephemeral while a worker copies the ledger.",
     hands_off: Some(
-        "Each znode marks a ledger that a worker of BookKeeper is copying. Without it, another worker would copy the same ledger. Use \
+        "Each znode marks a ledger that a BookKeeper worker is copying. Without it, another worker would copy the same ledger. Use \
          `bookkeeper shell` instead.",
     ),
     directory: &["locks"],
@@ -200,7 +200,7 @@ pub(super) const DUBBO_REGISTRY: Recipe = Recipe {
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`dubbo/<interface>/providers/<URL>` and `consumers/<URL>` ephemeral.",
     hands_off: Some(
-        "A service of Dubbo whose znode is deleted gets no more calls. Disable it in Dubbo's admin instead.",
+        "A Dubbo service whose znode is deleted gets no more calls. Disable it in Dubbo's admin instead.",
     ),
     directory: &["providers", "consumers"],
     matches: |directory| directory.is_below("dubbo"),

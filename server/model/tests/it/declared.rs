@@ -309,7 +309,7 @@ fn trial_warns_of_other_systems() {
         assert_eq!((trial.paths, trial.protected), (2, 1), "{trial:?}");
         let (ids, ours) = (&trial.matches[0], &trial.matches[1]);
         assert_eq!((ids.path.as_str(), ours.path.as_str()), ("/kafka/brokers/ids", "/kafka/locks/ids"));
-        assert!(ids.hands_off.as_ref().unwrap().contains("A broker of Kafka"), "{ids:?}");
+        assert!(ids.hands_off.as_ref().unwrap().contains("A Kafka broker"), "{ids:?}");
         assert_eq!(ours.hands_off, None);
     }
 }
