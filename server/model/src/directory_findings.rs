@@ -17,8 +17,8 @@ const SEQUENCE_WARNING: u32 = 2_000_000_000;
 /// The last sequence number. Servers 3.8.0 and 3.9.3 then repeat it forever.
 const SEQUENCE_END: u32 = 2_147_483_647;
 
-/// The largest reply that a Java client accepts by default: `CLIENT_MAX_PACKET_LENGTH_DEFAULT` of `ZKClientConfig`, 3.5 to 3.9.
-pub(crate) const MAX_REPLY_BYTES: usize = 4_096 * 1_024;
+/// The default `jute.maxbuffer` of Java clients since 3.6 (ZOOKEEPER-3593). Older ones accept 4 MiB.
+pub(crate) const MAX_REPLY_BYTES: usize = 1_048_575;
 
 /// Why a child of a declared directory is foreign.
 const NOT_DECLARED: &str =
@@ -77,7 +77,7 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
 /// The severity changes in steps of a tenth, so the finding does not change with every child.
 fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
     // A short list cannot be too large.
-    if znode.child_count() < 10_000 {
+    if znode.child_count() < 1_000 {
         return None;
     }
     let tenths = list_bytes(znode) * 10 / MAX_REPLY_BYTES;
@@ -85,11 +85,11 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
         ..7 => return None,
         7..10 => (
             Severity::Warn,
-            format!("has reached {tenths}0 % of the 4 MB that a Java client accepts by default"),
+            format!("has reached {tenths}0 % of the 1 MB that a Java client accepts by default"),
         ),
         _ => (
             Severity::Critical,
-            "exceeds the 4 MB that a Java client accepts by default, so getChildren fails".to_owned(),
+            "exceeds the 1 MB that a Java client accepts by default, so getChildren fails".to_owned(),
         ),
     };
     let sentence = format!(
@@ -164,9 +164,10 @@ mod tests {
 
     #[test]
     fn long_list_of_children_is_reported_before_clients_reject_it() {
-        let found = |name_length| findings(0, 12_000, name_length);
-        assert_eq!(found(100), []);
-        assert_eq!(found(250), [("list_size".to_owned(), Severity::Warn)]);
-        assert_eq!(found(350), [("list_size".to_owned(), Severity::Critical)]);
+        // The client of ZooKeeper 3.8 lists 1,000 such names, and loses its connection with 1,100.
+        let found = |children| findings(0, children, 996);
+        assert_eq!(findings(0, 12_000, 50), []);
+        assert_eq!(found(1_000), [("list_size".to_owned(), Severity::Warn)]);
+        assert_eq!(found(1_100), [("list_size".to_owned(), Severity::Critical)]);
     }
 }

@@ -442,7 +442,7 @@ fn sequence_end_is_reported_for_lock_or_queue() {
 fn growing_queue_is_reported_with_time_until_full() {
     let mut zk = TestTree::default();
     let put = |zk: &mut TestTree, number: u32| zk.create(&format!("/q/entry-100-{number:010}"), 0, b"job");
-    (0..130_000).for_each(|number| put(&mut zk, number));
+    (0..33_000).for_each(|number| put(&mut zk, number));
     let mut now = zk.revision();
     now = after_seconds(now, 2);
     assert!(
@@ -450,7 +450,7 @@ fn growing_queue_is_reported_with_time_until_full() {
         "the queue does not grow"
     );
     for second in 0..3 {
-        (0..20).for_each(|more| put(&mut zk, 130_000 + second * 20 + more));
+        (0..20).for_each(|more| put(&mut zk, 33_000 + second * 20 + more));
         let time = Timestamp(now.at.0 + 1_000);
         now = now.next(zk.tree.clone(), now.info.clone(), time).tick(time).unwrap();
     }
