@@ -32,17 +32,23 @@ impl Driver {
             hint,
         )?;
         let directory = tempfile::Builder::new().prefix("zooscope-browser-").tempdir().expect("a directory");
-        let log = File::create(directory.path().join("chromedriver.log")).expect("a log file");
+        let log_path = directory.path().join("chromedriver.log");
+        let log = File::create(&log_path).expect("a log file");
         let mut command = Command::new(chromedriver);
         command.arg("--port=0").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
         // Chromium writes to its home directory.
         command.env("HOME", directory.path()).env("TMPDIR", directory.path());
-        let mut child = Child::spawn_in(&mut command, directory.path()).expect("chromedriver starts");
-        let port = wait_for_output(&mut child, START_TIMEOUT, |line| {
-            line.rsplit_once("successfully on port ")?.1.trim_end_matches('.').parse().ok()
-        });
-        let port = port.await.expect("chromedriver reports its port");
-        Ok(Self { _child: child, port, chromium, directory })
+        // It picks a free IPv6 port, and exits if another test uses the same IPv4 port.
+        for _ in 0..3 {
+            let mut child = Child::spawn_in(&mut command, directory.path()).expect("chromedriver starts");
+            let port = wait_for_output(&mut child, START_TIMEOUT, |line| {
+                line.rsplit_once("successfully on port ")?.1.trim_end_matches('.').parse().ok()
+            });
+            if let Some(port) = port.await {
+                return Ok(Self { _child: child, port, chromium, directory });
+            }
+        }
+        panic!("chromedriver did not start: {:?}", std::fs::read_to_string(log_path));
     }
 
     pub(super) fn profile_directory(&self) -> PathBuf {
