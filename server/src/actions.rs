@@ -15,6 +15,7 @@ mod idempotency;
 mod planner;
 mod transaction;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,10 +24,9 @@ use zooscope_protocol::action::{Confirmation, ExecutionResult, SetData};
 use zooscope_protocol::api::{ApprovalBody, ExecuteRequest, PlanBody};
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role};
 
-pub use approvals::{decide_approval, list_approvals};
 pub use executor::resolve_open_actions;
 
-use crate::app::ClusterContext;
+use crate::app::{App, MirroredCluster};
 use crate::auth::permission::{self, Permission};
 use crate::auth::policy::Requirements;
 use crate::auth::visibility::VisibleRevision;
@@ -38,20 +38,27 @@ use bulk::BulkJobs;
 use executor::Execution;
 use idempotency::{IdempotencyKeys, KeyStatus};
 
-/// Permits reading hidden znodes and masked data, which decide who holds a lock. Only this module can create it.
-#[derive(Debug, Clone, Copy)]
-pub struct FullAccess(());
-
-const FULL_ACCESS: FullAccess = FullAccess(());
-
-/// The in-memory state of actions. The methods of [`ClusterContext`] use it.
+/// The in-memory state of all actions.
 #[derive(Debug)]
 pub struct Actions {
+    app: App,
+    /// By cluster. They are not redacted, because hidden znodes and masked data decide who holds a lock.
+    mirrors: HashMap<String, Mirror>,
     /// The actions of the plans that people are reviewing.
     pending_plans: LeaseStore<PlanKey, Action>,
     approvals: Approvals,
     idempotency_keys: IdempotencyKeys,
     bulk_jobs: BulkJobs,
+}
+
+/// Plans and executes the actions of one caller in one cluster.
+#[derive(Debug, Clone)]
+pub struct ActionContext {
+    app: App,
+    actions: Arc<Actions>,
+    cluster: MirroredCluster,
+    mirror: Mirror,
+    principal: Principal,
 }
 
 /// The digest, the cluster, and the subject of the person who can execute the plan.
@@ -75,18 +82,29 @@ impl From<Refusal> for ExecuteError {
     }
 }
 
-impl Default for Actions {
-    fn default() -> Self {
+impl Actions {
+    pub fn new(app: App, mirrors: HashMap<String, Mirror>) -> Self {
         Self {
+            app,
+            mirrors,
             pending_plans: LeaseStore::new(PLAN_LIFETIME),
             approvals: Approvals::default(),
             idempotency_keys: IdempotencyKeys::default(),
             bulk_jobs: BulkJobs::default(),
         }
     }
-}
 
-impl Actions {
+    /// `None` if there is no such cluster.
+    pub fn context(self: &Arc<Self>, cluster: &str, principal: Principal) -> Option<ActionContext> {
+        Some(ActionContext {
+            app: self.app.clone(),
+            actions: self.clone(),
+            cluster: self.app.cluster(cluster)?.clone(),
+            mirror: self.mirrors.get(cluster)?.clone(),
+            principal,
+        })
+    }
+
     /// Discards all plans and approvals that were not used yet, because they were made under an older policy.
     pub fn invalidate(&self) {
         self.pending_plans.clear();
@@ -100,7 +118,7 @@ impl Actions {
     }
 }
 
-impl ClusterContext {
+impl ActionContext {
     /// Plans an action, and returns the requirements of the policy.
     pub async fn plan(&self, action: &Action) -> Result<PlanBody, Refusal> {
         let mut planned = self.plan_unredacted(action).await;
@@ -120,7 +138,7 @@ impl ClusterContext {
         validate(request)?;
         // The keys of different people are independent, so that nobody learns the result of another person.
         let key = format!("{}/{}", self.principal.subject, request.idempotency_key);
-        let keys = &self.app.actions.idempotency_keys;
+        let keys = &self.actions.idempotency_keys;
         let attempt = match keys.begin(&key, &format!("{}/{digest}", self.name()))? {
             KeyStatus::New(attempt) => attempt,
             KeyStatus::Finished(result) => return Ok(self.with_final_outcome(*result).await),
@@ -185,13 +203,13 @@ impl ClusterContext {
     async fn add_pending(&self, plan: Plan) -> Result<PlanBody, Refusal> {
         let requirements = self.record_if_denied(&plan.action, self.check_plan(&plan)).await?;
         let key = (plan.digest.clone(), self.name().to_owned(), self.principal.subject.clone());
-        self.app.actions.pending_plans.lock().insert(key, plan.action.clone());
+        self.actions.pending_plans.lock().insert(key, plan.action.clone());
         Ok(PlanBody { plan, requirements: requirements.into() })
     }
 
     /// The action of a reviewed plan. The lease prevents concurrent executions.
     fn reviewed_action(&self, digest: &str) -> Result<(Action, Option<Lease<'_, PlanKey, Action>>), Refusal> {
-        let (actions, principal) = (&self.app.actions, &self.principal);
+        let (actions, principal) = (&self.actions, &self.principal);
         let key = (digest.to_owned(), self.name().to_owned(), principal.subject.clone());
         if let Some(lease) = actions.pending_plans.lease(key) {
             return Ok((lease.value.clone(), Some(lease)));
@@ -215,7 +233,7 @@ impl ClusterContext {
         app.authorizer.check_safeguards(principal, plan, cluster)?;
         let (reason, ticket) = (request.reason.trim(), request.ticket.as_deref().map(str::trim));
         let approval = ApprovalRequest { cluster, plan, reason, ticket };
-        let lease = app.actions.approvals.lease_approval(principal, approval)?;
+        let lease = self.actions.approvals.lease_approval(principal, approval)?;
         let justification = Justification {
             reason,
             ticket,
@@ -227,7 +245,7 @@ impl ClusterContext {
         match self.record_if_denied(&plan.action, permit).await {
             Ok(permit) => Ok((permit, lease.and_then(|lease| lease.consume().decided_by))),
             Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
-                let (body, is_new) = app.actions.approvals.request(principal, approval)?;
+                let (body, is_new) = self.actions.approvals.request(principal, approval)?;
                 if is_new {
                     let detail =
                         format!("request approval of {} ({}): {reason}", plan.action.name(), plan.digest);
@@ -313,12 +331,12 @@ impl ClusterContext {
         }
     }
 
-    fn mirror(&self) -> &Mirror {
-        self.cluster.mirror(FULL_ACCESS)
+    fn name(&self) -> &str {
+        &self.cluster.config.name
     }
 
     fn visible_revision(&self) -> Arc<VisibleRevision> {
-        self.visible().revision()
+        self.app.visible(&self.cluster, &self.principal).revision()
     }
 }
 

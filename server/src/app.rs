@@ -1,19 +1,18 @@
 //! The state of the server.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_model::{Record, Revision, unchecked_locks};
+use zooscope_model::{Record, Revision};
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod};
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
-    AclEntry, Action, Event, Node, Refusal, RefusalCode, Role, Stat, Timestamp, View, ZnodePath,
+    AclEntry, Event, EventKind, Node, Refusal, RefusalCode, Role, Stat, Timestamp, View, ZnodePath,
 };
 
-use crate::actions::{Actions, FullAccess};
 use crate::audit::AuditLog;
 use crate::auth::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
 use crate::auth::{Authenticator, Authorizer, Permission, Principal, Visibility};
@@ -34,7 +33,6 @@ pub struct AppState {
     pub config: Config,
     /// In the order of the configuration.
     pub clusters: Vec<MirroredCluster>,
-    pub actions: Actions,
     pub audit: AuditLog,
     pub authenticator: Arc<Authenticator>,
     pub authorizer: Arc<Authorizer>,
@@ -91,6 +89,7 @@ pub struct MirroredCluster {
     pub config: Cluster,
     /// Requests session details from ZooKeeper's servers.
     pub session_info: Demand,
+    /// Private, because it is not redacted.
     mirror: Mirror,
     monitor: Arc<Monitor>,
     recorder: Arc<Recorder>,
@@ -130,9 +129,9 @@ impl MirroredCluster {
         self.monitor.mute(incident, until);
     }
 
-    /// The whole mirror, for actions only. Everything else reads a [`VisibleCluster`].
-    pub fn mirror(&self, _: FullAccess) -> &Mirror {
-        &self.mirror
+    /// Adds an action to the list of events.
+    pub fn record_action(&self, path: Option<ZnodePath>, note: String) {
+        self.mirror.journal().record(EventKind::Action, path, note);
     }
 
     pub fn stats(&self) -> MirrorStats {
@@ -145,8 +144,6 @@ impl MirroredCluster {
 
     /// How long a request waits for session details.
     const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
-    /// How long an action waits for the watches of a lock. Two queries may be needed, one second apart.
-    const HOLDER_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
     /// Requests the session details that a view shows and waits briefly for them.
     pub async fn refresh_session_info(&self, view: &View) {
@@ -165,28 +162,6 @@ impl MirroredCluster {
             report.at >= oldest && watches.is_some_and(|at| at >= oldest)
         };
         self.mirror.wait_for(Self::SESSION_INFO_TIMEOUT, is_fresh).await;
-    }
-
-    /// Polls the watches of an action's locks until the holder check is conclusive or times out.
-    pub async fn refresh_lock_watches(&self, action: &Action) {
-        let deadline = Instant::now() + Self::HOLDER_CHECK_TIMEOUT;
-        let oldest = clock::ago(session_info::WATCHES_INTERVAL);
-        let reported_at = |revision: &Revision, lock: &ZnodePath| {
-            revision.session_report.watches.get(lock).map(|watches| watches.at)
-        };
-        let mut revision = self.mirror.current();
-        loop {
-            let locks = unchecked_locks(&revision, action, oldest);
-            let remaining = deadline.saturating_duration_since(Instant::now());
-            if locks.is_empty() || remaining.is_zero() || !revision.info.status.allows_actions() {
-                return;
-            }
-            let last = locks.iter().filter_map(|lock| reported_at(&revision, lock)).max().unwrap_or_default();
-            self.session_info.request_watches(&locks, Timestamp(last.0 + 1), Instant::now());
-            let are_newer =
-                |revision: &Revision| locks.iter().all(|lock| reported_at(revision, lock) > Some(last));
-            revision = self.mirror.wait_for(remaining, are_newer).await;
-        }
     }
 }
 

@@ -47,6 +47,7 @@ use zooscope_protocol::history::Incident;
 pub use problem::Problem;
 
 use self::openapi::Routes;
+use crate::actions::Actions;
 use crate::app::App;
 use crate::auth::Principal;
 use crate::stream::Streams;
@@ -136,11 +137,12 @@ async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
     Json(openapi::document(&app, &protected_routes(), &public_routes()))
 }
 
-pub fn router(app: App) -> Router {
+pub fn router(app: App, actions: Arc<Actions>) -> Router {
     let require_principal = || from_extractor_with_state::<Principal, _>(app.clone());
     let api = protected_routes()
         .router
-        .layer(Extension(Arc::new(Streams::default())))
+        .layer(Extension(Arc::new(Streams::new(actions.clone()))))
+        .layer(Extension(actions))
         // For the stream, this limits only the handshake.
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT))
         .fallback(unknown_route)

@@ -23,6 +23,7 @@ pub mod stream;
 pub mod telemetry;
 pub mod zookeeper;
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -106,16 +107,16 @@ pub async fn run(config: Config, ready: impl FnOnce(&App, SocketAddr)) -> Result
         None => None,
     };
     let certificate = config.listen.certificate.as_ref().map(config::Certificate::read).transpose()?;
-    let app = start(config, address).await?;
+    let (app, actions) = start(config, address).await?;
     let (stop, tasks, limits) = (&app.stop, &app.tasks, || ConnectionLimits::new(&app.config));
-    tasks.spawn(reload::reload_on_sighup(app.clone()));
+    tasks.spawn(reload::reload_on_sighup(app.clone(), actions.clone()));
     tokio::spawn(stop_on_signal(app.clone()));
     if let Some(listener) = ops_listener {
         tasks.spawn(serve(listener, None, http::ops_router(app.clone()), limits(), stop.clone()));
     }
     ready(&app, address);
     let tls = certificate.map(TlsAcceptor::from);
-    let serving = serve(listener, tls, http::router(app.clone()), limits(), stop.clone());
+    let serving = serve(listener, tls, http::router(app.clone(), actions), limits(), stop.clone());
     tokio::select! {
         () = serving => {}
         () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
@@ -163,7 +164,7 @@ async fn terminated() {
 }
 
 /// Opens the data folder and starts the mirrors, without a listener. Alerts link to `address`.
-pub async fn start(config: Config, address: SocketAddr) -> Result<App, Error> {
+pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Actions>), Error> {
     let stop = CancellationToken::new();
     let tasks = TaskTracker::new();
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
@@ -184,10 +185,11 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<App, Error> {
         &stop,
     );
     let alerts = Arc::new(alerts.map_err(Error::Alerts)?);
-    let mut clusters = Vec::new();
+    let (mut clusters, mut mirrors) = (Vec::new(), HashMap::new());
     for cluster in &config.clusters {
         let (writer, mirror) = mirror::create(cluster, &config.limits, config.thresholds);
         recipes.add_mirror(mirror.clone());
+        mirrors.insert(cluster.name.clone(), mirror.clone());
         let demand = Demand::default();
         let recorder = Recorder::start(&config, &mirror, &demand, &tasks, &stop);
         let (poller, session_reports) = SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics);
@@ -201,7 +203,6 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<App, Error> {
     let app = Arc::new(AppState {
         config,
         clusters,
-        actions: Actions::default(),
         audit,
         authenticator,
         authorizer,
@@ -217,5 +218,5 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<App, Error> {
     tasks.spawn(app.audit.clone().archive_daily(stop.clone()));
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
     tasks.spawn(app.clone().drop_unused_revisions());
-    Ok(app)
+    Ok((app.clone(), Arc::new(Actions::new(app, mirrors))))
 }

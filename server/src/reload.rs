@@ -1,15 +1,17 @@
 //! Reloads the configuration on `SIGHUP`. Users, tokens, roles and rules take effect; all other settings require a restart.
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
 
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::actions::Actions;
 use crate::app::App;
 use crate::audit::Author;
 use crate::config::Config;
 use crate::telemetry::error_chain;
 
-pub async fn reload_on_sighup(app: App) {
+pub async fn reload_on_sighup(app: App, actions: Arc<Actions>) {
     let mut hangups = match signal(SignalKind::hangup()) {
         Ok(hangups) => hangups,
         Err(error) => {
@@ -18,7 +20,7 @@ pub async fn reload_on_sighup(app: App) {
         }
     };
     while let Some(Some(())) = app.stop.run_until_cancelled(hangups.recv()).await {
-        match reload(&app).await {
+        match reload(&app, &actions).await {
             Ok((ended_sessions, needs_restart)) => {
                 tracing::info!(ended_sessions, ?needs_restart, "configuration reloaded");
             }
@@ -28,7 +30,7 @@ pub async fn reload_on_sighup(app: App) {
 }
 
 /// Returns the number of ended sessions, and the changed settings that require a restart. After an error, nothing has changed.
-async fn reload(app: &App) -> Result<(usize, Vec<&'static str>), String> {
+async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str>), String> {
     let flags = app.config.flags.clone();
     // It reads files and checks password hashes.
     let config = tokio::task::spawn_blocking(move || Config::load(&flags)).await;
@@ -44,7 +46,7 @@ async fn reload(app: &App) -> Result<(usize, Vec<&'static str>), String> {
         .map_err(|setting| format!("{setting} requires a restart; nothing was changed"));
     if ended_sessions.is_ok() {
         app.authorizer.replace_policy(config.policy);
-        app.actions.invalidate();
+        actions.invalidate();
     }
     app.audit.record_event_outcome(entry, ended_sessions.clone().err()).await;
     Ok((ended_sessions?, needs_restart))

@@ -16,6 +16,7 @@ use tokio_tungstenite::tungstenite;
 use zooscope_protocol::AuthMode;
 
 use self::subscriptions::ViewCache;
+use crate::actions::Actions;
 use crate::app::App;
 use crate::auth::Principal;
 use crate::quota::{Permit, Quota};
@@ -39,39 +40,37 @@ pub struct Streams {
     /// The open streams of each user.
     open: Quota<String>,
     views: ViewCache,
+    actions: Arc<Actions>,
     /// The moment from which all connections count their update intervals.
     epoch: Instant,
 }
 
-impl Default for Streams {
-    fn default() -> Self {
-        Self { open: Quota::default(), views: ViewCache::default(), epoch: Instant::now() }
+impl Streams {
+    pub fn new(actions: Arc<Actions>) -> Self {
+        Self { open: Quota::default(), views: ViewCache::default(), actions, epoch: Instant::now() }
     }
 }
 
-impl Streams {
-    /// Returns `None` if the user has too many streams. Without authentication there is no limit.
-    fn acquire(&self, principal: &Principal, limit: usize) -> Option<Permit<String>> {
-        let subject = (principal.mode != AuthMode::None).then(|| principal.subject.clone());
-        self.open.acquire(subject, limit)
-    }
+/// Returns `None` if the user has too many streams. Without authentication there is no limit.
+fn acquire_stream(open: &Quota<String>, principal: &Principal, limit: usize) -> Option<Permit<String>> {
+    let subject = (principal.mode != AuthMode::None).then(|| principal.subject.clone());
+    open.acquire(subject, limit)
 }
 
 #[cfg(test)]
 mod tests {
-
     use zooscope_protocol::Role;
 
     use super::*;
 
     #[test]
     fn only_signed_in_users_have_a_stream_limit() {
-        let streams = Streams::default();
+        let open = Quota::default();
         let mut ann = Principal::loopback([127, 0, 0, 1].into(), Role::Viewer);
         let anonymous = ann.clone();
         ann.mode = AuthMode::Static;
-        let _first = streams.acquire(&ann, 1).unwrap();
-        assert!(streams.acquire(&ann, 1).is_none());
-        assert!(streams.acquire(&anonymous, 0).is_some());
+        let _first = acquire_stream(&open, &ann, 1).unwrap();
+        assert!(acquire_stream(&open, &ann, 1).is_none());
+        assert!(acquire_stream(&open, &anonymous, 0).is_some());
     }
 }

@@ -2,70 +2,75 @@
 //! when the server stops.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use zooscope_protocol::api::{ApprovalBody, ApprovalDecision, ApprovalState};
 use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Timestamp};
 
-use crate::app::{App, ClusterContext};
+use super::{ActionContext, Actions};
 use crate::auth::permission::affected_paths;
 use crate::auth::{Permission, Principal};
 use crate::clock;
 use crate::lease::{Lease, LeaseStore};
 
-/// The requests that the caller made or may decide, the newest first.
-pub async fn list_approvals(app: &App, principal: &Principal) -> Vec<ApprovalBody> {
-    let mut visible = Vec::new();
-    for request in app.actions.approvals.list() {
-        if let Some(context) = context_of(app, principal, &request) {
-            visible.push(context.to_body(request).await);
+impl Actions {
+    /// The requests that the caller made or may decide, the newest first.
+    pub async fn list_approvals(self: &Arc<Self>, principal: &Principal) -> Vec<ApprovalBody> {
+        let mut visible = Vec::new();
+        for request in self.approvals.list() {
+            if let Some(context) = self.context_of(principal, &request) {
+                visible.push(context.to_body(request).await);
+            }
         }
+        visible
     }
-    visible
+
+    /// Approves or rejects a request, with an entry in the audit log before and after.
+    pub async fn decide_approval(
+        self: &Arc<Self>,
+        principal: &Principal,
+        id: &str,
+        decision: &ApprovalDecision,
+        approve: bool,
+    ) -> Result<ApprovalBody, Refusal> {
+        let reason = decision.reason.trim();
+        if reason.chars().count() > 500 {
+            return Err(Refusal::new(RefusalCode::BadRequest, "`reason` must have at most 500 characters"));
+        }
+        let app = &self.app;
+        app.authorize_change(principal, Permission::Approve, "approval").await?;
+        let request = self.approvals.list().into_iter().find(|request| request.id == id);
+        let visible = request.and_then(|request| Some((self.context_of(principal, &request)?, request)));
+        let (context, request) = visible.ok_or_else(unknown_request)?;
+        let (approval, paths) = (BTreeSet::from([Permission::Approve]), affected_paths(&request.plan));
+        let checked = app.authorizer.check(principal, &approval, &paths, &request.cluster);
+        app.audit.record_if_denied(principal, "approval", Some(&request.cluster), None, checked).await?;
+        if approve && context.has_changed(&request.plan).await {
+            let detail = "the plan has changed since the request; request approval again";
+            return Err(Refusal::new(RefusalCode::Changed, detail));
+        }
+        let verb = if approve { "approve" } else { "reject" };
+        let detail = format!("{verb} the plan {} of {}: {reason}", request.plan.digest, request.requested_by);
+        let event = app.audit.record_event_intent(principal, "approval", detail).await?;
+        let decided = self.approvals.decide(principal, id, &decision.digest, approve, reason);
+        app.audit
+            .record_event_outcome(event, decided.as_ref().err().map(|refusal| refusal.detail.clone()))
+            .await;
+        Ok(context.to_body(decided?).await)
+    }
+
+    /// The cluster of a request; `None` if it is hidden. Users see their own requests. Approvers see any request without hidden paths.
+    fn context_of(self: &Arc<Self>, principal: &Principal, request: &ApprovalBody) -> Option<ActionContext> {
+        let visibility = self.app.authorizer.visibility(principal, &request.cluster);
+        let is_visible = request.requested_by_subject == principal.subject
+            || principal.can_approve()
+                && affected_paths(&request.plan).iter().all(|path| visibility.can_see(path));
+        self.context(&request.cluster, principal.clone()).filter(|_| is_visible)
+    }
 }
 
-/// Approves or rejects a request, with an entry in the audit log before and after.
-pub async fn decide_approval(
-    app: &App,
-    principal: &Principal,
-    id: &str,
-    decision: &ApprovalDecision,
-    approve: bool,
-) -> Result<ApprovalBody, Refusal> {
-    let reason = decision.reason.trim();
-    if reason.chars().count() > 500 {
-        return Err(Refusal::new(RefusalCode::BadRequest, "`reason` must have at most 500 characters"));
-    }
-    app.authorize_change(principal, Permission::Approve, "approval").await?;
-    let request = app.actions.approvals.list().into_iter().find(|request| request.id == id);
-    let visible = request.and_then(|request| Some((context_of(app, principal, &request)?, request)));
-    let (context, request) = visible.ok_or_else(unknown_request)?;
-    let (approval, paths) = (BTreeSet::from([Permission::Approve]), affected_paths(&request.plan));
-    let checked = app.authorizer.check(principal, &approval, &paths, &request.cluster);
-    app.audit.record_if_denied(principal, "approval", Some(&request.cluster), None, checked).await?;
-    if approve && context.has_changed(&request.plan).await {
-        let detail = "the plan has changed since the request; request approval again";
-        return Err(Refusal::new(RefusalCode::Changed, detail));
-    }
-    let verb = if approve { "approve" } else { "reject" };
-    let detail = format!("{verb} the plan {} of {}: {reason}", request.plan.digest, request.requested_by);
-    let event = app.audit.record_event_intent(principal, "approval", detail).await?;
-    let decided = app.actions.approvals.decide(principal, id, &decision.digest, approve, reason);
-    app.audit.record_event_outcome(event, decided.as_ref().err().map(|refusal| refusal.detail.clone())).await;
-    Ok(context.to_body(decided?).await)
-}
-
-/// The cluster of a request; `None` if it is hidden. Users see their own requests. Approvers see any request without hidden paths.
-fn context_of(app: &App, principal: &Principal, request: &ApprovalBody) -> Option<ClusterContext> {
-    let visibility = app.authorizer.visibility(principal, &request.cluster);
-    let is_visible = request.requested_by_subject == principal.subject
-        || principal.can_approve()
-            && affected_paths(&request.plan).iter().all(|path| visibility.can_see(path));
-    let cluster = app.cluster(&request.cluster).filter(|_| is_visible)?.clone();
-    Some(ClusterContext { app: app.clone(), cluster, principal: principal.clone() })
-}
-
-impl ClusterContext {
+impl ActionContext {
     async fn to_body(&self, mut request: ApprovalBody) -> ApprovalBody {
         request.changed = self.has_changed(&request.plan).await;
         self.redact_plan(&mut request.plan);

@@ -16,8 +16,7 @@ use zooscope_protocol::bulk::{
 };
 use zooscope_protocol::{Action, PlanMessage, Refusal, RefusalCode, Role, Timestamp, ZnodePath};
 
-use super::{check_confirmation, check_live, validate};
-use crate::app::ClusterContext;
+use super::{ActionContext, check_confirmation, check_live, validate};
 use crate::auth::policy::Requirements;
 use crate::auth::{Justification, Permission};
 use crate::clock;
@@ -81,7 +80,7 @@ const MAX_JOBS: usize = 20;
 const MAX_ITEMS: usize = 500_000;
 const MAX_RUNNING: usize = 4;
 
-impl ClusterContext {
+impl ActionContext {
     /// Plans a job, and returns the requirements of the policy.
     pub async fn plan_bulk(&self, request: BulkRequest) -> Result<BulkPlanBody, Refusal> {
         let kind = request.action.name();
@@ -97,7 +96,7 @@ impl ClusterContext {
         if requirements.approvals > 0 {
             plan.warnings.push(PlanMessage::new("needs_approval", NO_BULK_APPROVAL));
         }
-        self.app.actions.bulk_jobs.add(job);
+        self.actions.bulk_jobs.add(job);
         plan.refused.iter_mut().for_each(|excluded| visible.redact_text(None, &mut excluded.detail));
         Ok(BulkPlanBody { plan, requirements: requirements.into() })
     }
@@ -119,12 +118,12 @@ impl ClusterContext {
 
     fn start_bulk(&self, job: &Arc<BulkJob>, request: &ExecuteRequest) -> Result<(), Refusal> {
         job.check_owner(&self.principal.subject)?;
-        check_live(&self.mirror().current())?;
+        check_live(&self.mirror.current())?;
         check_confirmation(&job.plan.confirm, request)?;
         if job.is_started_with(&request.idempotency_key)? {
             return Ok(());
         }
-        let jobs = &self.app.actions.bulk_jobs;
+        let jobs = &self.actions.bulk_jobs;
         if jobs.0.lock().values().filter(|job| job.is_running()).count() >= MAX_RUNNING {
             let detail =
                 format!("{MAX_RUNNING} bulk jobs are already running; wait for one of them, or stop one");
@@ -176,7 +175,7 @@ impl ClusterContext {
 
     /// The jobs that were started since the server started, newest first, without their results.
     pub fn list_bulk_jobs(&self) -> Vec<BulkProgress> {
-        let jobs: Vec<_> = self.app.actions.bulk_jobs.0.lock().values().cloned().collect();
+        let jobs: Vec<_> = self.actions.bulk_jobs.0.lock().values().cloned().collect();
         let started = jobs.iter().filter(|job| self.can_see(job) && job.is_started());
         let mut list: Vec<_> = started.map(|job| self.redacted_progress(job, 0, 0)).collect();
         list.sort_by_key(|progress| std::cmp::Reverse(progress.began));
@@ -189,7 +188,7 @@ impl ClusterContext {
     }
 
     fn visible_job(&self, digest: &str) -> Result<Arc<BulkJob>, Refusal> {
-        let job = self.app.actions.bulk_jobs.0.lock().get(digest).cloned();
+        let job = self.actions.bulk_jobs.0.lock().get(digest).cloned();
         job.filter(|job| self.can_see(job)).ok_or_else(unknown_job)
     }
 

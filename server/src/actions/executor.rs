@@ -9,18 +9,16 @@ use futures::TryStreamExt as _;
 use zooscope_model::{Revision, is_item_free, plan_following};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode};
 use zooscope_protocol::api::{AuditEntry, AuditIdentity, ExecuteRequest};
-use zooscope_protocol::{
-    Action, EventKind, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath,
-};
+use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
 
-use super::FULL_ACCESS;
+use super::ActionContext;
 use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::failpoint::reach;
 use super::transaction::{
     Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl, read_znodes,
 };
-use crate::app::{App, ClusterContext, MirroredCluster};
+use crate::app::{App, MirroredCluster};
 use crate::audit::{AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action, new_action};
 use crate::auth::Permit;
 use crate::auth::permission::affected_paths;
@@ -57,7 +55,7 @@ pub(super) struct Execution {
 
 impl Execution {
     pub(super) async fn new(
-        context: &ClusterContext,
+        context: &ActionContext,
         plan: Plan,
         permit: Permit,
         request: &ExecuteRequest,
@@ -97,7 +95,7 @@ impl Execution {
     }
 
     /// Executes the plan, and waits until the mirror shows the result.
-    pub(super) async fn run(mut self, context: &ClusterContext) -> Result<ExecutionResult, Refusal> {
+    pub(super) async fn run(mut self, context: &ActionContext) -> Result<ExecutionResult, Refusal> {
         let (outcome, refusal, commit) = match self.execute(context).await? {
             Ok(commit) => (Outcome::Done, None, commit),
             Err(Failure::Refused { refusal, .. }) => (Outcome::Refused, Some(refusal), Commit::default()),
@@ -107,7 +105,7 @@ impl Execution {
         };
         let is_mirrored =
             |revision: &Revision| outcome != Outcome::Done || self.is_mirrored(revision, &commit);
-        let revision = context.mirror().wait_for(MIRROR_TIMEOUT, is_mirrored).await.id;
+        let revision = context.mirror.wait_for(MIRROR_TIMEOUT, is_mirrored).await.id;
         let created = commit.created.into_iter().next().map(|(_, new)| new);
         let audit_id = self.entry.audit_id;
         Ok(ExecutionResult { outcome, refusal, revision, audit_id, created, gone: commit.gone })
@@ -128,8 +126,8 @@ impl Execution {
     }
 
     /// Executes the plan, with an audit entry before and after. Fails if the first entry cannot be written.
-    pub(super) async fn execute(&mut self, context: &ClusterContext) -> Result<Verdict, Refusal> {
-        let ClusterContext { app, cluster, .. } = context;
+    pub(super) async fn execute(&mut self, context: &ActionContext) -> Result<Verdict, Refusal> {
+        let ActionContext { app, cluster, .. } = context;
         if app.config.read_only {
             let detail = "this console was started with --read-only, so it cannot change anything";
             return Err(Refusal::new(RefusalCode::ReadOnly, detail));
@@ -150,21 +148,21 @@ impl Execution {
         record_verdict(app, cluster, &self.entry, &verdict).await;
         reach("concluded").await;
         if let Some(changes) = AclChange::all_of(&self.plan) {
-            context.mirror().read_again(changes.into_iter().map(|change| change.znode.path).collect()).await;
+            context.mirror.read_again(changes.into_iter().map(|change| change.znode.path).collect()).await;
         }
         Ok(verdict)
     }
 
     /// Commits the plan. For a returning item, it retries whenever the item is free.
-    async fn commit_when_free(&mut self, context: &ClusterContext) -> Verdict {
-        let ClusterContext { app, cluster, principal } = context;
+    async fn commit_when_free(&mut self, context: &ActionContext) -> Verdict {
+        let ActionContext { app, cluster, principal, .. } = context;
         let session = open_session(&cluster.config).await?;
-        if is_item_free(&context.mirror().current(), &self.plan.action).is_none() {
+        if is_item_free(&context.mirror.current(), &self.plan.action).is_none() {
             return self.commit(&session, &app.audit).await;
         }
         let deadline = Instant::now() + FREE_ITEM_TIMEOUT;
         loop {
-            let revision = context.mirror().current().id;
+            let revision = context.mirror.current().id;
             context.check_role()?;
             self.permit =
                 app.authorizer.transfer_permit(principal, &self.permit, affected_paths(&self.plan))?;
@@ -275,7 +273,7 @@ impl Execution {
 
 /// Repeats the plan as soon as no consumer has the item.
 async fn wait_until_free(
-    context: &ClusterContext,
+    context: &ActionContext,
     plan: &Plan,
     tried: RevisionId,
     deadline: Instant,
@@ -283,7 +281,7 @@ async fn wait_until_free(
     let is_free =
         |revision: &Revision| revision.id > tried && is_item_free(revision, &plan.action) != Some(false);
     let timeout = deadline.saturating_duration_since(Instant::now());
-    let revision = context.mirror().wait_for(timeout, is_free).await;
+    let revision = context.mirror.wait_for(timeout, is_free).await;
     if timeout.is_zero() || !is_free(&revision) {
         let detail = format!(
             "the item was not free within {} seconds, so nothing was done; try again, or stop the consumer first",
@@ -300,10 +298,10 @@ async fn wait_until_free(
 }
 
 /// After a `revoke`, returns whether the holder has released the lock.
-async fn wait_for_revoke(context: &ClusterContext, plan: &Plan) -> Option<bool> {
+async fn wait_for_revoke(context: &ActionContext, plan: &Plan) -> Option<bool> {
     let Action::Revoke(target) = &plan.action else { return None };
     let is_gone = |revision: &Revision| !Mirror::contains(revision, &target.path, target.czxid);
-    let revision = context.mirror().wait_for(REVOKE_TIMEOUT, is_gone).await;
+    let revision = context.mirror.wait_for(REVOKE_TIMEOUT, is_gone).await;
     Some(is_gone(&revision))
 }
 
@@ -406,7 +404,7 @@ async fn record_verdict(app: &App, cluster: &MirroredCluster, entry: &AuditEntry
     app.metrics.count_action(entry, outcome);
     let note = describe_action(entry, outcome);
     let path = entry.path.as_deref().and_then(|path| ZnodePath::parse(path).ok());
-    cluster.mirror(FULL_ACCESS).journal().record(EventKind::Action, path, note);
+    cluster.record_action(path, note);
     let recorded = async {
         if let Ok(Commit { skipped, .. }) = verdict
             && !skipped.is_empty()

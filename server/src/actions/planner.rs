@@ -2,46 +2,71 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use zooscope_model::{Restoration, Revision, SavedZnode, is_item_away, plan_following, plan_restore, views};
+use zooscope_model::{
+    Restoration, Revision, SavedZnode, is_item_away, plan_following, plan_restore, unchecked_locks, views,
+};
 use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, Restore, SetAcl, SetData};
 use zooscope_protocol::api::AuditIdentity;
-use zooscope_protocol::{Action, Plan, QueueKind, Refusal, RefusalCode, Step, View, ZnodePath};
+use zooscope_protocol::{Action, Plan, QueueKind, Refusal, RefusalCode, Step, Timestamp, View, ZnodePath};
 
 use super::acl::{acl_changed, hash_passwords};
-use super::check_live;
-use crate::app::ClusterContext;
+use super::{ActionContext, check_live};
 use crate::audit::{Filter, ZnodeSnapshot};
-use crate::clock;
 use crate::secret::sha256_hex;
+use crate::{clock, session_info};
 
 /// How long to wait for an item that is about to return to its queue.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for the watches of a lock. Two queries may be needed, one second apart.
+const HOLDER_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_RESTORES_SCANNED: usize = 1_000;
 
-impl ClusterContext {
+impl ActionContext {
     /// The newest revision, with current data about sessions and watches if the action depends on them.
     pub(super) async fn fresh_revision(&self, action: &Action) -> Arc<Revision> {
         let depends_on_sessions = |action: &Action| matches!(action, Action::GiveBack(_));
         match action {
             Action::Revoke(target) | Action::Cure(target) => {
-                if let Some(path) = views::lock_around(&self.mirror().current(), &target.path) {
+                if let Some(path) = views::lock_around(&self.mirror.current(), &target.path) {
                     self.cluster.refresh_session_info(&View::Lock { path }).await;
                 }
             }
-            Action::Release(_) | Action::Evict(_) => self.cluster.refresh_lock_watches(action).await,
+            Action::Release(_) | Action::Evict(_) => self.refresh_lock_watches(action).await,
             Action::GiveBack(_) => self.cluster.refresh_session_info(&View::Waits).await,
             Action::Batch(batch) if batch.actions.iter().any(depends_on_sessions) => {
                 self.cluster.refresh_session_info(&View::Waits).await;
             }
-            _ if is_item_away(&self.mirror().current(), action) => {
+            _ if is_item_away(&self.mirror.current(), action) => {
                 let has_returned = |revision: &Revision| !is_item_away(revision, action);
-                return self.mirror().wait_for(RETURN_TIMEOUT, has_returned).await;
+                return self.mirror.wait_for(RETURN_TIMEOUT, has_returned).await;
             }
             _ => {}
         }
-        self.mirror().current()
+        self.mirror.current()
+    }
+
+    /// Polls the watches of an action's locks until the holder check is conclusive or times out.
+    async fn refresh_lock_watches(&self, action: &Action) {
+        let deadline = Instant::now() + HOLDER_CHECK_TIMEOUT;
+        let oldest = clock::ago(session_info::WATCHES_INTERVAL);
+        let reported_at = |revision: &Revision, lock: &ZnodePath| {
+            revision.session_report.watches.get(lock).map(|watches| watches.at)
+        };
+        let mut revision = self.mirror.current();
+        loop {
+            let locks = unchecked_locks(&revision, action, oldest);
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if locks.is_empty() || remaining.is_zero() || !revision.info.status.allows_actions() {
+                return;
+            }
+            let last = locks.iter().filter_map(|lock| reported_at(&revision, lock)).max().unwrap_or_default();
+            self.cluster.session_info.request_watches(&locks, Timestamp(last.0 + 1), Instant::now());
+            let are_newer =
+                |revision: &Revision| locks.iter().all(|lock| reported_at(revision, lock) > Some(last));
+            revision = self.mirror.wait_for(remaining, are_newer).await;
+        }
     }
 
     /// Asks the servers who watches the znodes that an action changes. The plan mentions these watches.
@@ -90,10 +115,10 @@ impl ClusterContext {
 
     /// Refuses to replace an ACL that has changed. The mirror may not know, because a changed ACL fires no watch.
     pub(super) async fn check_acl_version(&self, path: &ZnodePath, acl_version: i32) -> Result<(), Refusal> {
-        let Some(session) = self.mirror().session() else { return Ok(()) };
+        let Some(session) = self.mirror.session() else { return Ok(()) };
         match session.stat(path).await {
             Ok(Some(stat)) if stat.aversion != acl_version => {
-                self.mirror().read_again(vec![path.clone()]).await;
+                self.mirror.read_again(vec![path.clone()]).await;
                 Err(acl_changed(path))
             }
             // The execution checks it again.

@@ -98,7 +98,8 @@ impl Client {
         let data_dir = tempfile::tempdir().context("cannot create a temporary folder; set TMPDIR")?;
         config.data_dir = data_dir.path().to_owned();
         let address = config.listen.address;
-        let router = zooscope::http::router(zooscope::start(config, address).await?);
+        let (app, actions) = zooscope::start(config, address).await?;
+        let router = zooscope::http::router(app, actions);
         let transport = Transport::InProcess { router, _data_dir: data_dir };
         Ok(Self { url: parse_url(DEFAULT_URL, false)?, cluster, transport })
     }

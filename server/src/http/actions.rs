@@ -14,13 +14,13 @@ use zooscope_protocol::{Action, RefusalCode};
 
 use super::extractors::{Body, MAX_LONG_BODY_BYTES, PathQuery, Query, parse_path};
 use super::{Problem, health};
-use crate::actions::ExecuteError;
+use crate::actions::{ActionContext, ExecuteError};
 use crate::app::{App, ClusterContext};
 use crate::auth::{Permission, Principal};
 use crate::telemetry::error_chain;
 
 pub(super) async fn plan(
-    context: ClusterContext,
+    context: ActionContext,
     Body(action): Body<Action, MAX_LONG_BODY_BYTES>,
 ) -> Result<Json<PlanBody>, Problem> {
     Ok(Json(context.plan(&action).await?))
@@ -33,12 +33,12 @@ pub(super) struct Digest {
 
 /// Executes a plan. The execution continues if the client disconnects.
 pub(super) async fn execute(
-    context: ClusterContext,
+    State(app): State<App>,
+    context: ActionContext,
     Path(Digest { digest }): Path<Digest>,
     Body(request): Body<ExecuteRequest>,
 ) -> Result<Response, Problem> {
-    let tasks = context.app.tasks.clone();
-    let result = tasks.spawn(async move { context.execute(&digest, &request).await }).await;
+    let result = app.tasks.spawn(async move { context.execute(&digest, &request).await }).await;
     match result.map_err(|error| Problem::log("an execution failed unexpectedly", &error))? {
         Ok(result) => Ok(Json(result).into_response()),
         Err(ExecuteError::AwaitsApproval(approval)) => {

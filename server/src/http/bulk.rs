@@ -10,10 +10,10 @@ use zooscope_protocol::bulk::{BulkPlanBody, BulkProgress, BulkRequest};
 use super::Problem;
 use super::actions::Digest;
 use super::extractors::{Body, MAX_LONG_BODY_BYTES, Query, parse_limit};
-use crate::app::ClusterContext;
+use crate::actions::ActionContext;
 
 pub(super) async fn plan(
-    context: ClusterContext,
+    context: ActionContext,
     Body(request): Body<BulkRequest, MAX_LONG_BODY_BYTES>,
 ) -> Result<Json<BulkPlanBody>, Problem> {
     Ok(Json(context.plan_bulk(request).await?))
@@ -21,7 +21,7 @@ pub(super) async fn plan(
 
 /// Starts a job. It continues if the client disconnects.
 pub(super) async fn execute(
-    context: ClusterContext,
+    context: ActionContext,
     Path(Digest { digest }): Path<Digest>,
     Body(request): Body<ExecuteRequest>,
 ) -> Result<Json<BulkProgress>, Problem> {
@@ -38,7 +38,7 @@ pub(super) struct ProgressQuery {
 
 /// The progress of a job, with a page of its results.
 pub(super) async fn progress(
-    context: ClusterContext,
+    context: ActionContext,
     Path(Digest { digest }): Path<Digest>,
     Query(query): Query<ProgressQuery>,
 ) -> Result<Json<BulkProgress>, Problem> {
@@ -47,12 +47,12 @@ pub(super) async fn progress(
 }
 
 pub(super) async fn stop(
-    context: ClusterContext,
+    context: ActionContext,
     Path(Digest { digest }): Path<Digest>,
 ) -> Result<Json<BulkProgress>, Problem> {
     Ok(Json(context.stop_bulk(&digest).await?))
 }
 
-pub(super) async fn list(context: ClusterContext) -> Json<Vec<BulkProgress>> {
+pub(super) async fn list(context: ActionContext) -> Json<Vec<BulkProgress>> {
     Json(context.list_bulk_jobs())
 }

@@ -1,5 +1,7 @@
 //! Extractors for handlers. Invalid requests are answered with a problem.
 
+use std::sync::Arc;
+
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
@@ -13,6 +15,7 @@ use zooscope_protocol::{RefusalCode, Timestamp, View, ZnodePath};
 
 use super::Problem;
 use super::middleware::RequestIdentity;
+use crate::actions::{ActionContext, Actions};
 pub(super) use crate::app::VisibleCluster;
 use crate::app::{App, ClusterContext};
 use crate::auth::Principal;
@@ -81,6 +84,19 @@ impl FromRequestParts<App> for ClusterContext {
         let cluster = app.cluster(&cluster).cloned().ok_or_else(unknown)?;
         let principal = Principal::from_request_parts(parts, app).await?;
         Ok(Self { app: app.clone(), cluster, principal })
+    }
+}
+
+impl FromRequestParts<App> for ActionContext {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let ClusterContext { cluster, principal, .. } =
+            ClusterContext::from_request_parts(parts, app).await?;
+        let actions = parts.extensions.get::<Arc<Actions>>();
+        actions
+            .and_then(|actions| actions.context(&cluster.config.name, principal))
+            .ok_or_else(Problem::internal)
     }
 }
 

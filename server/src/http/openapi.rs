@@ -14,6 +14,7 @@ use zooscope_protocol::api;
 use super::Problem;
 use super::extractors::{Body, Query};
 use crate::VERSION;
+use crate::actions::ActionContext;
 use crate::app::{App, ClusterContext, VisibleCluster};
 use crate::auth::Principal;
 
@@ -159,6 +160,7 @@ pub(super) trait Describe {
     fn describe(_: &mut Operation<'_>) {}
 }
 
+impl Describe for ActionContext {}
 impl Describe for ClusterContext {}
 impl Describe for VisibleCluster {}
 impl Describe for Principal {}

@@ -14,10 +14,11 @@ use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::{Content, Refusal, RevisionId, ServerFrame, SubscriptionId, View};
 
-use super::Streams;
 use super::socket::{self, Socket};
 use super::subscriptions::{PastView, SharedView, Subscriptions, Update, ViewCache, ViewSource};
 use super::update_interval::UpdateInterval;
+use super::{Streams, acquire_stream};
+use crate::actions::Actions;
 use crate::app::{App, MirroredCluster};
 use crate::auth::Principal;
 use crate::mirror::{ChangeReceiver, MirrorStats};
@@ -84,7 +85,8 @@ pub(super) async fn serve(
         return tracing::debug!("a browser left before its stream was open");
     };
     let mut connection = Connection { app: &app, principal: &principal, socket, codec };
-    let Some(_permit) = streams.acquire(&principal, app.config.limits.streams_per_person) else {
+    let Some(_permit) = acquire_stream(&streams.open, &principal, app.config.limits.streams_per_person)
+    else {
         return connection.say_bye("you have too many pages of this console open; close one").await;
     };
     if app.metrics.stream_clients.inc() >= i64::try_from(app.config.limits.connections).unwrap_or(i64::MAX) {
@@ -174,7 +176,7 @@ impl Connection<'_> {
                         return Err(Disconnect::Stalled);
                     }
                     request_session_info(app, &subscriptions);
-                    self.send(&heartbeat(app)).await?;
+                    self.send(&heartbeat(app, &streams.actions)).await?;
                     let newest_policy = app.authorizer.change_count();
                     if std::mem::replace(&mut policy_version, newest_policy) != newest_policy {
                         views.max_age = Duration::ZERO;
@@ -262,13 +264,13 @@ async fn changed(clusters: &mut [ChangeReceiver], includes_events: bool) {
     changes.collect::<FuturesUnordered<_>>().next().await;
 }
 
-fn heartbeat(app: &App) -> ServerFrame {
+fn heartbeat(app: &App, actions: &Actions) -> ServerFrame {
     let heartbeat = |cluster: &MirroredCluster| {
         let MirrorStats { revision, stale_ms, .. } = cluster.stats();
         ClusterHeartbeat { revision, stale_ms }
     };
     // Each count only grows, so the sum changes whenever one of them does.
-    let notice = app.authorizer.freeze.change_count().wrapping_add(app.actions.approval_change_count());
+    let notice = app.authorizer.freeze.change_count().wrapping_add(actions.approval_change_count());
     let clusters = app.clusters.iter().map(heartbeat).collect();
     ServerFrame::Heartbeat { at: clock::now(), clusters, notice }
 }

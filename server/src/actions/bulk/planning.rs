@@ -16,10 +16,10 @@ use zooscope_protocol::{
 };
 
 use super::{Batching, BulkItem, BulkJob, to_u32};
+use crate::actions::ActionContext;
 use crate::actions::acl::hash_passwords;
 use crate::actions::planner::resolve_due;
 use crate::actions::transaction::pipelined;
-use crate::app::ClusterContext;
 use crate::auth::policy::Requirements;
 use crate::auth::{Permission, Visibility, permission};
 use crate::secret::sha256_hex;
@@ -41,7 +41,7 @@ struct JobDraft {
     effects: Vec<PlanMessage>,
 }
 
-impl ClusterContext {
+impl ActionContext {
     pub(super) async fn plan_job(&self, mut request: BulkRequest) -> Result<BulkJob, Refusal> {
         request.action = resolve_action(request.action)?;
         // Any item shows which permission and which data the action needs.
@@ -137,7 +137,7 @@ impl ClusterContext {
             return Ok(BTreeMap::new());
         };
         self.check_acl_version(&tree.path, *acl_version).await?;
-        let Some(session) = self.mirror().session() else { return Ok(BTreeMap::new()) };
+        let Some(session) = self.mirror.session() else { return Ok(BTreeMap::new()) };
         let znodes = revision.tree.subtree(&tree.path).take(SetAcl::MAX_ZNODES);
         let paths: Vec<ZnodePath> = znodes.map(|(path, _)| path).collect();
         let stats = pipelined(paths.iter().map(|path| session.stat(path)).collect());

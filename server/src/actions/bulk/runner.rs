@@ -12,12 +12,12 @@ use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkResult, BulkState};
 use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::{Batching, BulkItem, BulkJob};
+use crate::actions::ActionContext;
 use crate::actions::acl::AclChange;
 use crate::actions::commit_marker::operation_id;
 use crate::actions::executor::{Execution, open_session};
 use crate::actions::failpoint::reach;
 use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
-use crate::app::ClusterContext;
 use crate::audit::job_detail;
 use crate::auth::{Permit, permission};
 use crate::zookeeper::{Error, SessionHandle};
@@ -32,7 +32,7 @@ const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
 const RESULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct BulkRun {
-    pub(super) context: ClusterContext,
+    pub(super) context: ActionContext,
     pub(super) job: Arc<BulkJob>,
     pub(super) request: ExecuteRequest,
     /// Covers the whole job. Each transaction uses a part of it.
@@ -85,7 +85,7 @@ impl BulkRun {
         if is_live(&revision) {
             return Some(revision);
         }
-        let waiting = self.context.mirror().wait_for(LIVE_TIMEOUT, is_live);
+        let waiting = self.context.mirror.wait_for(LIVE_TIMEOUT, is_live);
         self.context.app.stop.run_until_cancelled(waiting).await.filter(|revision| is_live(revision))
     }
 
@@ -135,7 +135,7 @@ impl BulkRun {
                     // Wait for the mirror, because a restore is planned on the result of the previous transaction.
                     if matches!(self.job.plan.action, BulkAction::Delete {} | BulkAction::Restore {}) {
                         let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, &commit);
-                        let waiting = self.context.mirror().wait_for(RESULT_TIMEOUT, is_mirrored);
+                        let waiting = self.context.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
                         self.context.app.stop.run_until_cancelled(waiting).await;
                     }
                     return Ok(());
@@ -180,7 +180,7 @@ impl BulkRun {
     }
 
     async fn execution(&self, plan: Plan, attempt: u32) -> Result<Execution, Refusal> {
-        let ClusterContext { app, principal, .. } = &self.context;
+        let ActionContext { app, principal, .. } = &self.context;
         let paths = permission::affected_paths(&plan);
         let permit = match self.permit.subset(self.context.name(), &paths) {
             Some(permit) => permit,
@@ -213,7 +213,7 @@ impl BulkRun {
                 revision.tree.get(path).is_none_or(|znode| znode.stat().version != *version)
             })
         };
-        Some(self.context.mirror().wait_for(MIRROR_TIMEOUT, is_mirrored).await)
+        Some(self.context.mirror.wait_for(MIRROR_TIMEOUT, is_mirrored).await)
     }
 
     /// Removes the items that have changed since the plan, according to the mirror and to ZooKeeper itself, and returns them.
