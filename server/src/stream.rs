@@ -3,7 +3,6 @@
 //! There is no queue per browser. The server diffs against the last sent content, so a slow browser gets fewer and larger deltas.
 
 mod connection;
-mod socket;
 mod subscriptions;
 mod update_interval;
 
@@ -28,7 +27,7 @@ pub fn upgrade(
     principal: Principal,
     mut request: Request,
 ) -> Result<Response, tungstenite::Error> {
-    let (codec, response) = socket::handshake(&request)?;
+    let (codec, response) = connection::handshake(&request)?;
     let upgrade = hyper::upgrade::on(&mut request);
     tokio::spawn(connection::serve(app, streams, principal, upgrade, codec));
     Ok(response)

@@ -6,15 +6,25 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::{Body, Bytes};
+use axum::extract::Request;
+use axum::http::HeaderValue;
+use axum::http::header::SEC_WEBSOCKET_PROTOCOL;
+use axum::response::Response;
+use futures::SinkExt;
 use futures::stream::{FuturesUnordered, StreamExt};
-use hyper::upgrade::OnUpgrade;
+use hyper::upgrade::{OnUpgrade, Upgraded};
+use hyper_util::rt::TokioIo;
 use tokio::time::{Instant, sleep_until, timeout};
-use tokio_tungstenite::tungstenite;
+use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::{WebSocketStream, tungstenite};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::{Content, Refusal, RevisionId, ServerFrame, SubscriptionId, View};
 
-use super::socket::{self, Socket};
 use super::subscriptions::{PastView, SharedView, Subscriptions, Update, ViewCache, ViewSource};
 use super::update_interval::UpdateInterval;
 use super::{Streams, acquire_stream};
@@ -28,6 +38,11 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Browsers answer every heartbeat.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Browsers send only short messages.
+const READ_BUFFER_BYTES: usize = 4 * 1024;
+const MAX_FRAME_BYTES: usize = 8 * 1024;
+
+type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// The views as one user may see them.
 struct UserViews<'a> {
@@ -81,7 +96,7 @@ pub(super) async fn serve(
     upgrade: OnUpgrade,
     codec: Codec,
 ) {
-    let Ok(socket) = socket::open(upgrade).await else {
+    let Ok(socket) = open_socket(upgrade).await else {
         return tracing::debug!("a browser left before its stream was open");
     };
     let mut connection = Connection { app: &app, principal: &principal, socket, codec };
@@ -230,7 +245,7 @@ impl Connection<'_> {
             tracing::error!(error = %telemetry::error_chain(&error), "cannot encode a frame");
             Disconnect::Bye("the console cannot encode a frame; see its log")
         })?;
-        match timeout(SEND_TIMEOUT, socket::send(&mut self.socket, message)).await {
+        match timeout(SEND_TIMEOUT, send_in_frames(&mut self.socket, message)).await {
             Ok(Ok(())) => {
                 self.app.metrics.stream_frames.inc();
                 Ok(())
@@ -242,6 +257,51 @@ impl Connection<'_> {
             Ok(Err(_)) => Err(Disconnect::Gone),
             Err(_) => Err(Disconnect::Stalled),
         }
+    }
+}
+
+/// Accepts a handshake. The codec is the first of [`Codec::ALL`] that the client offers as a subprotocol, or JSON.
+pub(super) fn handshake(request: &Request) -> Result<(Codec, Response), tungstenite::Error> {
+    let mut response = create_response_with_body(request, Body::empty)?;
+    let offered = request.headers().get_all(SEC_WEBSOCKET_PROTOCOL).iter();
+    let offered: Vec<_> =
+        offered.filter_map(|names| names.to_str().ok()).flat_map(|names| names.split(',')).collect();
+    let chosen =
+        Codec::ALL.into_iter().find(|codec| offered.iter().any(|name| name.trim() == codec.subprotocol()));
+    if let Some(codec) = chosen {
+        let name = HeaderValue::from_static(codec.subprotocol());
+        response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, name);
+    }
+    Ok((chosen.unwrap_or(Codec::Json), response))
+}
+
+/// Waits until the response was sent.
+async fn open_socket(upgrade: OnUpgrade) -> Result<Socket, hyper::Error> {
+    let config = WebSocketConfig::default()
+        .read_buffer_size(READ_BUFFER_BYTES)
+        .write_buffer_size(0)
+        .max_message_size(Some(Codec::MAX_CLIENT_BYTES))
+        .max_frame_size(Some(Codec::MAX_CLIENT_BYTES));
+    let upgraded = TokioIo::new(upgrade.await?);
+    Ok(WebSocketStream::from_raw_socket(upgraded, Role::Server, Some(config)).await)
+}
+
+/// A socket keeps a buffer as large as its longest frame, so long messages are split. The socket is unusable if this is cancelled.
+async fn send_in_frames(socket: &mut Socket, message: Message) -> Result<(), tungstenite::Error> {
+    let (kind, mut rest) = match message {
+        Message::Text(text) => (Data::Text, Bytes::from(text)),
+        Message::Binary(bytes) => (Data::Binary, Bytes::from(bytes)),
+    };
+    let mut kind = OpCode::Data(kind);
+    loop {
+        let frame = rest.split_to(rest.len().min(MAX_FRAME_BYTES));
+        let last = rest.is_empty();
+        // It waits until the previous frame was written.
+        socket.feed(tungstenite::Message::Frame(Frame::message(frame, kind, last))).await?;
+        if last {
+            return socket.flush().await;
+        }
+        kind = OpCode::Data(Data::Continue);
     }
 }
 
