@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::action::Confirmation;
 use zooscope_protocol::{Action, Plan, PlanMessage, QueueKind, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::items::{check_allowed, queue_with_items};
 use super::protection::check_change;
-use super::{Draft, SavedZnode, expected_znode, identity_guards, no_snapshot, not_allowed, set_acl, target};
+use super::znodes::replace_data;
+use super::{Draft, SavedZnode, no_snapshot, not_allowed, set_acl};
 use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;
 
@@ -64,21 +64,12 @@ fn set_data(state: &ClusterState, saved: &SavedZnode) -> Result<Draft, Refusal> 
         );
         Refusal::new(RefusalCode::Changed, detail)
     })?;
-    let stat = znode.stat();
-    let replaced =
-        format!("The current data ({} bytes) is replaced by the old data ({size} bytes).", stat.data_length);
+    let current = znode.stat().data_length;
+    let replaced = format!("The current data ({current} bytes) is replaced by the old data ({size} bytes).");
     Ok(Draft {
-        steps: vec![Step::SetData {
-            path: path.clone(),
-            version: stat.version,
-            sha256: sha256.clone(),
-            size: *size,
-        }],
-        guards: identity_guards(&target(path.clone(), znode)),
         warnings: check_change(state, path)?,
         effects: vec![PlanMessage::new("is_replaced", replaced)],
-        identities: vec![expected_znode(path, znode)],
-        ..Draft::for_znode(path)
+        ..replace_data(path, znode, sha256.clone(), *size)
     })
 }
 
@@ -119,6 +110,7 @@ fn recreate(state: &ClusterState, first: &SavedZnode, deleted: &[&SavedZnode]) -
     let znodes =
         if deleted.len() == 1 { "The znode is".to_owned() } else { format!("{} znodes are", deleted.len()) };
     Ok(Draft {
+        subject,
         steps,
         guards: vec![PlanMessage::new("name_is_free", "No znode of the same name exists.")],
         warnings,
@@ -132,7 +124,7 @@ fn recreate(state: &ClusterState, first: &SavedZnode, deleted: &[&SavedZnode]) -
                 "Its czxid, times and versions are new, and the sequence numbers of its children start again.",
             ),
         ],
-        ..Draft::new(subject, Confirmation::by_name("the name of the znode", first.path.name()))
+        ..Draft::for_znode(&first.path)
     })
 }
 

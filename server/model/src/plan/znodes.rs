@@ -3,21 +3,20 @@
 use serde::de::IgnoredAny;
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::{Create, CreateMode, SetData};
-use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step};
+use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, Step, ZnodePath};
 
 use super::protection::{check_change, check_new_child, check_reserved};
 use super::{
-    Draft, bad_request, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect,
+    Draft, bad_request, current_znode, expected_znode, identity_guards, not_allowed, target, watchers_effect,
 };
 use crate::saturating_u32;
 use crate::state::ClusterState;
-use crate::tree::Tree;
+use crate::tree::{Tree, Znode};
 
 pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, Refusal> {
-    let (SetData { target, .. }, data) = (action, action.data.0.as_slice());
-    let path = &target.path;
+    let (path, data) = (&action.target.path, action.data.0.as_slice());
     check_size(data)?;
-    let znode = current_znode(state, target)?;
+    let znode = current_znode(state, &action.target)?;
     let mut warnings = check_change(state, path)?;
     // The mirror truncates long data. For such data the executor does this check.
     if znode.data() == data && znode.has_whole_data() {
@@ -33,19 +32,18 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
         "can_be_restored",
         "The old data is stored with the audit log first, and can be restored from there.",
     ));
-    Ok(Draft {
-        steps: vec![Step::SetData {
-            path: path.clone(),
-            version: target.version,
-            sha256: hex::encode(Sha256::digest(data)),
-            size: saturating_u32(data.len()),
-        }],
-        guards: identity_guards(target),
-        warnings,
-        effects,
+    let draft = replace_data(path, znode, hex::encode(Sha256::digest(data)), saturating_u32(data.len()));
+    Ok(Draft { warnings, effects, ..draft })
+}
+
+/// The draft that writes the data with this hash and size, unless the znode changes first.
+pub(super) fn replace_data(path: &ZnodePath, znode: &Znode, sha256: String, size: u32) -> Draft {
+    Draft {
+        steps: vec![Step::SetData { path: path.clone(), version: znode.stat().version, sha256, size }],
+        guards: identity_guards(&target(path.clone(), znode)),
         identities: vec![expected_znode(path, znode)],
         ..Draft::for_znode(path)
-    })
+    }
 }
 
 pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Refusal> {
