@@ -7,8 +7,9 @@
 use zooscope_protocol::action::{Confirmation, GiveBack, ReturnPosition};
 use zooscope_protocol::{PlanMessage, Refusal, RefusalCode, SessionId, Step};
 
+use super::item_name::tail_prefix;
 use super::items::{QueuedItem, not_item};
-use super::{Draft, age_resets, expected_znode, identity_guards, item_name, not_allowed, same_content};
+use super::{Draft, age_resets, expected_znode, identity_guards, not_allowed, same_content};
 use crate::state::ClusterState;
 
 pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft, Refusal> {
@@ -33,12 +34,15 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         return Err(owner_alive(state, session));
     }
     let version = claim_znode.stat().version;
-    let keep_or_move = match action.to {
-        ReturnPosition::Same => Step::Check { path: target.path.clone(), version: target.version },
-        ReturnPosition::Tail => {
-            let prefix = item_name::tail_prefix(&item, None, None, state.at)?;
-            Step::Move { from: target.path.clone(), prefix }
-        }
+    let (keep_or_move, effect) = match action.to {
+        ReturnPosition::Same => (
+            Step::Check { path: target.path.clone(), version: target.version },
+            PlanMessage::new("given_back", "The item becomes available at its current position."),
+        ),
+        ReturnPosition::Tail => (
+            Step::Move { from: target.path.clone(), prefix: tail_prefix(&item, None, None, state.at)? },
+            PlanMessage::new("goes_to_tail", "The item becomes available at the tail, with a new number."),
+        ),
     };
     let mut guards = identity_guards(target);
     let owner = session.map_or_else(|| "nobody".to_owned(), |session| format!("session {session}"));
@@ -50,7 +54,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         "touched",
         "The claim's own data is written back to it first, and the returned stat is compared with the plan.",
     ));
-    if is_disconnected && !action.force {
+    if !action.force {
         guards.push(PlanMessage::new(
             "owner_gone",
             "The session that has taken it has no connection to any server.",
@@ -63,12 +67,6 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         },
         None => Confirmation::by_name("the item's name", &item.item.name),
     };
-    let (code, effect) = match action.to {
-        ReturnPosition::Same => ("given_back", "The item becomes available at its current position."),
-        ReturnPosition::Tail => {
-            ("goes_to_tail", "The item becomes available at the tail, with a new number.")
-        }
-    };
     Ok(Draft {
         steps: vec![
             Step::Touch { path: claim.clone(), version },
@@ -77,7 +75,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         ],
         guards,
         warnings: warnings(&item, action, is_disconnected),
-        effects: vec![PlanMessage::new(code, effect), same_content(item.item.size)],
+        effects: vec![effect, same_content(item.item.size)],
         identities: vec![expected_znode(&target.path, item.znode), expected_znode(&claim, claim_znode)],
         ..Draft::new(item.queue_path, confirm)
     })
