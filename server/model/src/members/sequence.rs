@@ -20,15 +20,15 @@ pub(crate) fn parse(text: &str) -> Option<i32> {
 /// `lock-`.
 pub(crate) fn split(name: &str) -> Option<(&str, i32)> {
     let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
-    let start = name.len() - digits;
-    if digits >= 10 {
-        let start = name.len() - 10;
-        let is_negative = start == name.len() - digits && name[..start].ends_with("--");
-        let start = if is_negative { start - 1 } else { start };
-        return Some((&name[..start], parse(&name[start..])?));
-    }
-    (digits == 9 && name[..start].ends_with('-'))
-        .then(|| Some((&name[..start - 1], parse(&name[start - 1..])?)))?
+    let before = &name[..name.len() - digits];
+    let length = match digits {
+        9 if before.ends_with('-') => 10,
+        10 if before.ends_with("--") => 11,
+        10.. => 10,
+        _ => return None,
+    };
+    let (prefix, number) = name.split_at(name.len() - length);
+    Some((prefix, parse(number)?))
 }
 
 #[cfg(test)]
