@@ -73,12 +73,9 @@ impl Revision {
     /// is neither a queue nor a semaphore.
     pub fn tick(&self, at: Timestamp) -> Option<Self> {
         // The leases of a semaphore may be persistent, which matters once they are old.
+        let mut locks = self.catalog.locks.values();
         let depends_on_time = self.queues().next().is_some()
-            || self
-                .catalog
-                .locks
-                .values()
-                .any(|lock| lock.counts.blocked > 0 || lock.rule == HolderRule::KazooSemaphore);
+            || locks.any(|lock| lock.counts.blocked > 0 || lock.rule == HolderRule::KazooSemaphore);
         if self.info.status != ClusterStatus::Live || !depends_on_time {
             return None;
         }

@@ -138,10 +138,9 @@ impl TreeBuilder {
                 let name = known.map_or_else(|| Name::from(name.as_str()), |(name, _)| name.clone());
                 ChildSlot { name, previous: known.map(|(_, child)| child.clone()), current: None }
             });
-            let slots: Vec<ChildSlot> = slots.collect();
-            count = saturating_u32(slots.len());
-            directory.unread = count as usize;
-            directory.children = slots;
+            directory.children = slots.collect();
+            directory.unread = names.len();
+            count = saturating_u32(names.len());
             if count == 0 {
                 self.close(open);
             }
@@ -161,13 +160,8 @@ impl TreeBuilder {
     /// The znode in the previous tree.
     fn previous(&self, slot: TreeSlot) -> Option<&Child> {
         let Some(OpenDirectory(directory)) = slot.directory else { return Some(&self.previous) };
-        self.directories
-            .get(directory as usize)?
-            .as_ref()?
-            .children
-            .get(slot.index as usize)?
-            .previous
-            .as_ref()
+        let directory = self.directories.get(directory as usize)?.as_ref()?;
+        directory.children.get(slot.index as usize)?.previous.as_ref()
     }
 
     fn set_child(&mut self, slot: TreeSlot, child: Option<Child>) {

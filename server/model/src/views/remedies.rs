@@ -76,12 +76,10 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
         others => format!(" {others} other ephemeral znodes are deleted with the session."),
     };
     let why = if is_disconnected {
-        let end = match expires {
-            Some(_) => "expires by itself and the next client gets the lock".to_owned(),
-            None => format!("expires within {timeout} and the next client gets the lock"),
-        };
+        let when = if expires.is_some() { "by itself".to_owned() } else { format!("within {timeout}") };
         format!(
-            "Session {session} has no connection to any server. Unless its client reconnects, it {end}. Waiting may be enough.{others}"
+            "Session {session} has no connection to any server. Unless its client reconnects, it expires {when} and the next client gets \
+             the lock. Waiting may be enough.{others}"
         )
     } else {
         let address = match &client {
