@@ -126,7 +126,7 @@ impl History {
             // Systems requeue at their own pace, and dead letters are meant to stay. Claims among the items look like items.
             let is_ignored = queue.recipe.hands_off.is_some()
                 || queue.kind == QueueKind::DeadLetter
-                || queue.taken.as_ref() == Some(&queue.items);
+                || queue.claims.as_ref() == Some(&queue.items);
             if is_ignored || tree.get(&queue.items).is_none() {
                 self.returning_items.remove(path);
                 continue;

@@ -29,7 +29,7 @@ impl<'a> QueueItems<'a> {
     pub(crate) fn of(tree: &'a Tree, indexes: &'a MemberIndexes, queue: &'a DetectedQueue) -> Option<Self> {
         let member_index: &MemberIndex = indexes.get(&queue.items)?;
         let members = member_index.members(queue.item_kind)?;
-        let claims = queue.taken.as_ref().and_then(|path| tree.get(path));
+        let claims = queue.claims.as_ref().and_then(|path| tree.get(path));
         let directory = tree.get(&queue.items)?;
         let (visible_directory, visible_claims) = (directory, claims);
         Some(Self { queue, directory, member_index, members, claims, visible_directory, visible_claims })
@@ -37,7 +37,7 @@ impl<'a> QueueItems<'a> {
 
     /// Omits items that a restricted tree does not contain.
     pub(crate) fn visible_in(self, tree: &'a Tree) -> Option<Self> {
-        let visible_claims = self.queue.taken.as_ref().and_then(|path| tree.get(path));
+        let visible_claims = self.queue.claims.as_ref().and_then(|path| tree.get(path));
         Some(Self { visible_directory: tree.get(&self.queue.items)?, visible_claims, ..self })
     }
 
@@ -89,7 +89,7 @@ impl<'a> QueueItems<'a> {
         let (znode, visible) = (child.znode(), self.visible_directory.child(name)?);
         let child = self.classify(name, znode)?;
         let stat = znode.stat();
-        let taken_by = self.taken(name).and_then(|(_, session)| session);
+        let taken_by = self.claim(name).and_then(|(_, session)| session);
         let declared = self.queue.recipe.declared.as_ref();
         let is_numbered =
             self.queue.item_kind.is_numbered() && declared.is_none_or(|recipe| recipe.is_numbered);
@@ -120,10 +120,10 @@ impl<'a> QueueItems<'a> {
     }
 
     /// The claim of the consumer that has taken an item, and its session.
-    pub(crate) fn taken(&self, name: &str) -> Option<(ZnodePath, Option<SessionId>)> {
+    pub(crate) fn claim(&self, name: &str) -> Option<(ZnodePath, Option<SessionId>)> {
         let claim = self.claim_name(name);
         let owner = self.claims?.child(&claim)?.stat().owner();
-        Some((self.queue.taken.as_ref()?.child(&claim).ok()?, owner))
+        Some((self.queue.claims.as_ref()?.child(&claim).ok()?, owner))
     }
 
     fn claim_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
@@ -149,8 +149,8 @@ impl<'a> QueueItems<'a> {
         let claims = self.claims.into_iter().flat_map(Znode::children);
         let claims = claims.filter_map(move |(name, claim)| Some((item(name)?, name, claim))).take(limit);
         claims.filter(|(item, ..)| self.directory.child(item).is_some()).filter_map(|(item, name, claim)| {
-            let (item, taken) = (self.queue.items.child(item), self.queue.taken.as_ref()?.child(name));
-            Some((item.ok()?, taken.ok()?, claim.stat()))
+            let (item, path) = (self.queue.items.child(item), self.queue.claims.as_ref()?.child(name));
+            Some((item.ok()?, path.ok()?, claim.stat()))
         })
     }
 

@@ -100,9 +100,9 @@ impl ReturningItems {
         for (id, data) in created {
             self.item_created(queue.item_kind, id, data, at);
         }
-        let Some(taken) = &queue.taken else { return };
-        let claim = |tree: &Tree, name: &str| Some(tree.get(taken)?.child(name)?.stat().czxid);
-        for name in names(taken) {
+        let Some(claims) = &queue.claims else { return };
+        let claim = |tree: &Tree, name: &str| Some(tree.get(claims)?.child(name)?.stat().czxid);
+        for name in names(claims) {
             let Some(old) = claim(before, name) else { continue };
             if claim(after, name) != Some(old)
                 && let (Some((item, _)), Some((same, _))) = (child(old_items, name), child(new_items, name))

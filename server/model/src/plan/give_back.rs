@@ -16,13 +16,13 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     let target = &action.target;
     let item = QueuedItem::of(state, target)?;
     item.check_movable()?;
-    if item.queue.taken.is_none() {
+    if item.queue.claims.is_none() {
         return Err(not_allowed(
             "consumers of this queue do not record the items that they have taken: they delete an item before they process it, so there is \
              nothing to return. Add the item again if it was lost",
         ));
     }
-    let Some((claim, session)) = item.items.taken(&item.item.name) else {
+    let Some((claim, session)) = item.items.claim(&item.item.name) else {
         return Err(Refusal::new(
             RefusalCode::NotTaken,
             "no consumer has taken the item, so it is already available",

@@ -43,9 +43,9 @@ impl<'a> QueuedItem<'a> {
     /// The draft of an action on the item. Its transaction fails if a consumer has the item.
     pub(super) fn draft(&self, target: &Target) -> Result<Draft, Refusal> {
         let mut guards = identity_guards(target);
-        guards.extend(self.queue.taken.as_ref().map(|taken| {
+        guards.extend(self.queue.claims.as_ref().map(|claims| {
             let sentence = format!(
-                "No consumer has taken the item: its claim in `{taken}` is created and deleted in the same transaction."
+                "No consumer has taken the item: its claim in `{claims}` is created and deleted in the same transaction."
             );
             PlanMessage::new("not_taken", sentence)
         }));
@@ -78,7 +78,7 @@ impl<'a> QueuedItem<'a> {
     }
 
     pub(super) fn check_not_taken(&self, policy: TakenPolicy) -> Result<(), Refusal> {
-        let claim = self.items.taken(&self.item.name).filter(|_| policy == TakenPolicy::Refuse);
+        let claim = self.items.claim(&self.item.name).filter(|_| policy == TakenPolicy::Refuse);
         let Some((claim, session)) = claim else { return Ok(()) };
         let consumer = session.map_or_else(String::new, |session| format!(" by session {session}"));
         let detail = format!(
@@ -90,8 +90,8 @@ impl<'a> QueuedItem<'a> {
 
     /// The step that makes the transaction fail if a consumer has the item of this name.
     pub(super) fn try_lock_step(&self, name: &str) -> Result<Option<Step>, Refusal> {
-        let Some(taken) = &self.queue.taken else { return Ok(None) };
-        let path = taken.child(name).map_err(|_| not_item(&self.item.path))?;
+        let Some(claims) = &self.queue.claims else { return Ok(None) };
+        let path = claims.child(name).map_err(|_| not_item(&self.item.path))?;
         Ok(Some(Step::TryLock { path }))
     }
 
@@ -113,7 +113,7 @@ impl<'a> QueuedItem<'a> {
     /// Warns that a consumer may be processing the item although the tree does not show it.
     fn in_flight_warnings(&self) -> Vec<PlanMessage> {
         let mut warnings = Vec::new();
-        if self.queue.taken.is_some() || self.is_dead_letter() {
+        if self.queue.claims.is_some() || self.is_dead_letter() {
             return warnings;
         }
         warnings.push(PlanMessage::new(

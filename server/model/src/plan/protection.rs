@@ -87,7 +87,7 @@ fn queue_of_claims(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodeP
     names.find_map(|name| {
         let path = directory.parent()?.child(name).ok()?;
         let queue = state.queue(&path)?;
-        (queue.taken.as_ref() == Some(directory)).then_some(path)
+        (queue.claims.as_ref() == Some(directory)).then_some(path)
     })
 }
 
@@ -136,7 +136,7 @@ impl<'a> LockOrQueue<'a> {
                 let is_ephemeral = || state.tree.get(znode).is_some_and(|znode| znode.is_ephemeral());
                 is_in(&queue.items)
                     && state.items(queue).is_some_and(|items| items.item(znode.name()).is_some())
-                    || queue.taken.as_ref().is_some_and(is_in) && is_ephemeral()
+                    || queue.claims.as_ref().is_some_and(is_in) && is_ephemeral()
             }
         }
     }

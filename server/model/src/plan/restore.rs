@@ -91,8 +91,8 @@ fn recreate(state: &ClusterState, first: &SavedZnode, deleted: &[&SavedZnode]) -
                 )));
             }
             if let Some((path, queue)) = queue_of_deleted(state, &parent)? {
-                if let Some(taken) = &queue.taken
-                    && let Ok(path) = taken.child(znode.path.name())
+                if let Some(claims) = &queue.claims
+                    && let Ok(path) = claims.child(znode.path.name())
                 {
                     steps.push(Step::TryLock { path });
                 }

@@ -50,7 +50,7 @@ pub(crate) struct DetectedQueue {
     pub(crate) items: ZnodePath,
     pub(crate) item_kind: MemberKind,
     /// The directory in which consumers claim items.
-    pub(crate) taken: Option<ZnodePath>,
+    pub(crate) claims: Option<ZnodePath>,
     pub(crate) depth: u32,
     pub(crate) taken_items: TakenItems,
     pub(crate) oldest: Option<Timestamp>,
@@ -122,11 +122,11 @@ impl DetectedQueue {
         kind: QueueKind,
         layout: QueueLayout,
     ) -> Option<Self> {
-        let (items, item_kind, taken) = layout.locate(directory)?;
+        let (items, item_kind, claims) = layout.locate(directory)?;
         let members = directory.member_indexes.get(&items).and_then(|index| index.members(item_kind));
         let first = members.and_then(|members| members.in_creation_order().next());
         let oldest = first.and_then(|name| directory.tree.get(&items)?.child(name));
-        let taken_items = taken.as_ref().and_then(|taken| TakenItems::scan(directory, &items, taken));
+        let taken_items = claims.as_ref().and_then(|claims| TakenItems::scan(directory, &items, claims));
         Some(Self {
             recipe: DetectedRecipe::new(recipe, directory),
             kind,
@@ -136,7 +136,7 @@ impl DetectedQueue {
             oldest: oldest.map(|item| item.stat().ctime),
             findings: directory_findings::foreign_item(directory, &items, item_kind).into_iter().collect(),
             items,
-            taken,
+            claims,
         })
     }
 
