@@ -21,7 +21,6 @@ mod watches;
 
 pub(crate) use locks::contended_locks;
 
-/// Each adds the findings of one or two codes.
 const CHECKS: [fn(&ClusterState, &mut Vec<Finding>); 16] = [
     locks::held_long,
     locks::waiting_long,

@@ -54,7 +54,7 @@ pub(crate) struct Tenure {
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct QueueFlow {
-    /// The transaction that created the directory. Its counters start from 0.
+    /// The czxid of the directory. A recreated directory restarts its counters.
     czxid: Zxid,
     samples: VecDeque<Sample>,
     ticks: u64,

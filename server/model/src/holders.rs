@@ -105,7 +105,7 @@ impl HolderRule {
         self.contenders(directory)?.member(path)
     }
 
-    /// The maximum number of holders, where it is known.
+    /// The maximum number of holders, if it is known.
     pub(crate) fn capacity(&self, directory: &Directory<'_>) -> Option<u32> {
         match self {
             Self::First { .. } | Self::FirstOfSeveral | Self::Znode { .. } | Self::Child { .. } => Some(1),
@@ -129,7 +129,7 @@ impl HolderRule {
         }
     }
 
-    /// The kind of the contenders in the lock's own directory. `None` where there are several or any child may be one.
+    /// The kind of the contenders in the lock's own directory. `None` if there are several kinds, or if any name counts.
     pub(crate) fn member_kind(&self) -> Option<MemberKind> {
         match *self {
             Self::First { members, .. }

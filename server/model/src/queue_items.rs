@@ -19,7 +19,7 @@ pub(crate) struct QueueItems<'a> {
     member_index: &'a MemberIndex,
     members: &'a Members,
     claims: Option<&'a Znode>,
-    /// Both directories as a restricted revision shows them.
+    /// `directory` and `claims` without hidden znodes and masked data.
     visible_directory: &'a Znode,
     visible_claims: Option<&'a Znode>,
 }

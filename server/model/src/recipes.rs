@@ -139,9 +139,9 @@ struct Recipe {
     /// The possible names of the directory. Empty for any name.
     directory: &'static [&'static str],
     siblings: Siblings,
-    /// Another condition for the directory.
+    /// An additional condition that the directory must meet.
     matches: fn(&Directory<'_>) -> bool,
-    /// If not, the confidence is only `Likely`.
+    /// Lowers the confidence to `Likely` if it returns false.
     is_certain: fn(&Directory<'_>) -> bool,
 }
 

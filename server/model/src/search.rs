@@ -157,7 +157,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
 }
 
 impl SearchQuery {
-    /// Each may use a few MiB while it runs.
+    /// Each text is a regular expression, which may use a few MiB while it runs.
     const MAX_TEXTS: usize = 10;
     const MAX_REGEX_BYTES: usize = 1024 * 1024;
 

@@ -9,7 +9,7 @@ use crate::saturating_u32;
 pub(super) struct OrderedLock<'a> {
     /// One for each kind of members.
     pub(super) directories: Vec<MemberDirectory<'a>>,
-    /// `None` if it depends on the name.
+    /// `None` if each member's name gives its mode.
     pub(super) mode: Option<LockMode>,
     pub(super) max_holders: usize,
     /// The state of the holders.

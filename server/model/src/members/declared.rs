@@ -264,7 +264,7 @@ fn regex(key: &'static str, text: &str) -> Result<Regex, DeclarationError> {
     })
 }
 
-/// The message has several lines with an arrow; the last one says what is wrong.
+/// Keeps only the last line of the error. The other lines draw the pattern and an arrow.
 pub(crate) fn invalid_regex(error: &regex::Error) -> String {
     let text = error.to_string();
     let reason = text.lines().last().unwrap_or_default().trim_start_matches("error: ");

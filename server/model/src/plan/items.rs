@@ -15,7 +15,7 @@ use crate::tree::Znode;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TakenPolicy {
     Refuse,
-    /// It is planned, and executed as soon as no consumer has the item.
+    /// Plan the action, and execute it as soon as no consumer has the item.
     Wait,
 }
 

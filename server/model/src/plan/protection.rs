@@ -143,7 +143,7 @@ impl<'a> LockOrQueue<'a> {
 }
 
 impl Owner<'_> {
-    /// The reason if only a rule of the policy can allow a change.
+    /// Why a change needs a policy rule that allows it. `None` if it needs none.
     fn hands_off(&self) -> Option<String> {
         match self.subject.recipe().hands_off {
             Some(reason) => Some(reason.to_owned()),

@@ -42,7 +42,7 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Pla
     });
     let is_declared = holder.lock.recipe.declared.is_some();
     warnings.extend(match holder.check_watches(state) {
-        // Without a declared recipe this is refused.
+        // Only for declared recipes: for others, `check_deletable` has refused.
         Some(HolderCheck::Failed) => Some(PlanMessage::new(
             "holder_waits",
             "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, although the declared recipe says \

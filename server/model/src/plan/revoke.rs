@@ -42,7 +42,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
 
 /// Checks in the last report of the servers that the owner watches its own znode. Returns a warning if that is unknown.
 fn check_listener(state: &ClusterState, holder: &LockMember<'_>) -> Result<Option<PlanMessage>, Refusal> {
-    /// After this time a client has set its watch.
+    /// How long a client may take to set its watch.
     const WATCH_DELAY_MS: u64 = 5_000;
     let Member { path, session, created, .. } = &holder.member;
     let reason = match state.session_report.watches.get(&holder.lock_path) {

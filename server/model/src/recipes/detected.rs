@@ -165,7 +165,7 @@ impl QueueLayout {
         let has = |kind| directory.members(kind).is_some();
         match self {
             Self::Children(kind) => has(kind),
-            // Such items are ignored by consumers, but the directory is still a queue.
+            // Consumers ignore items whose names have grown, but the directory is still a queue.
             Self::Curator => has(MemberKind::CuratorItem) || has(MemberKind::CuratorGrown),
             Self::Kazoo => super::kazoo::is_locking_queue(directory),
             Self::TaskFlow => has(MemberKind::TaskflowJob),

@@ -17,7 +17,7 @@ pub struct Difference {
 pub enum DifferenceKind {
     Created,
     Deleted,
-    /// The stat, the data or the right to read differs. Also for a znode that was deleted and recreated: its `czxid` differs.
+    /// The stat, the data or the readability differs. Also for a znode that was deleted and recreated: its `czxid` differs.
     Changed,
 }
 
