@@ -156,7 +156,8 @@ impl<'a> QueueItems<'a> {
 
     /// The position of a name, even if its znode is gone.
     fn position_of(&self, name: &str) -> Option<Position> {
-        let deleted = Znode::with_data(&Item::CURATOR_FRAME);
+        // Some kinds are recognised by the start of their data, which all items of a queue share.
+        let deleted = Znode::with_data(self.directory.child(&self.members.first()?.name)?.data());
         let name = Name::from(name);
         let znode = self.directory.child(&name).unwrap_or(&deleted);
         self.classify(&name, znode).map(|child| child.position)

@@ -56,6 +56,16 @@ fn check_queue(name: &str, kind: QueueKind, recipe: &str) -> (Fixture, Queue) {
     }
     let after_first = views::items_after(&recorded.revision, &queue.path, Some(&items[0].name), 9).unwrap();
     assert_eq!(after_first, items[1..]);
+    if let [_, deleted, rest @ ..] = items.as_slice() {
+        let mut tree = recorded.revision.tree.clone();
+        tree.remove(&deleted.path);
+        let revision = with_tree(&recorded.revision, tree);
+        let page = views::items_after(&revision, &queue.path, Some(&deleted.name), 9).unwrap();
+        assert!(
+            page.iter().map(|item| &item.name).eq(rest.iter().map(|item| &item.name)),
+            "{name}: {page:?}"
+        );
+    }
     (recorded, queue)
 }
 
