@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use zooscope_protocol::{Member, SessionId, ZnodePath};
+use zooscope_protocol::{Member, SessionId, Timestamp, ZnodePath};
 
 use super::Revision;
 use crate::saturating_u32;
@@ -61,10 +61,10 @@ impl Revision {
         Some(member)
     }
 
-    /// The ephemeral znodes of a session, the oldest first.
-    pub(crate) fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &ZnodePath> {
-        let paths = self.catalog.ephemerals.owned_by(session).map(|(_, path)| path);
-        paths.filter(move |path| self.full.is_none() || self.tree.get(path).is_some())
+    /// The ephemeral znodes of a session with their creation times, the oldest first.
+    pub(crate) fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = (Timestamp, &ZnodePath)> {
+        let owned = self.catalog.ephemerals.owned_by(session);
+        owned.filter(move |(_, path)| self.full.is_none() || self.tree.get(path).is_some())
     }
 
     pub(crate) fn ephemeral_count(&self, session: SessionId) -> u32 {

@@ -45,14 +45,14 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
         session: Some(Box::new(with_locks(revision, summary(revision, id)))),
         holds: in_state(&[MemberState::Holding]),
         waits: in_state(&[MemberState::Waiting, MemberState::Pending]),
-        ephemerals: revision.ephemerals(id).take(MAX_LISTED).cloned().collect(),
+        ephemerals: revision.ephemerals(id).take(MAX_LISTED).map(|(_, path)| path.clone()).collect(),
         sources,
     }
 }
 
 /// Fills in only the sort fields.
 fn summary(revision: &Revision, id: SessionId) -> Session {
-    let (waits, ephemerals) = (revision.wait_analysis(), &revision.catalog.ephemerals);
+    let waits = revision.wait_analysis();
     let awaited = waits.locks_awaited_by(id).into_iter();
     Session {
         session: id,
@@ -62,7 +62,7 @@ fn summary(revision: &Revision, id: SessionId) -> Session {
         waits: awaited.filter(|path| revision.lock(path).is_some()).collect(),
         ephemerals: revision.ephemeral_count(id),
         behind: waits.blocked_by_session(id),
-        since: ephemerals.owned_by(id).next().map_or_else(Timestamp::default, |(created, _)| created),
+        since: revision.ephemerals(id).next().map_or_else(Timestamp::default, |(created, _)| created),
     }
 }
 

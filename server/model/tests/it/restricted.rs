@@ -102,6 +102,16 @@ fn hidden_or_masked_holder_still_holds() {
 }
 
 #[test]
+fn session_age_ignores_hidden_znodes() {
+    let mut zk = TestTree::default();
+    zk.ephemeral("/secret", 1);
+    zk.ephemeral("/open", 1);
+    let rules = NameRules { hidden: "secret", ..NameRules::default() };
+    let restricted = Revision::restricted(&Arc::new(zk.revision()), &rules, None);
+    assert_eq!(views::sessions(&restricted, "", 1).rows[0].since, zk.now());
+}
+
+#[test]
 fn unrestricted_subtrees_are_shared() {
     let mut zk = TestTree::default();
     zk.create("/open/a", 0, b"x");
