@@ -50,7 +50,7 @@ enum Lifetime {
 }
 
 /// The names that are a constant prefix and a number.
-const KNOWN_PREFIXES: [(&str, Lifetime, MemberKind, LockMode); 20] = [
+const KNOWN_PREFIXES: &[(&str, Lifetime, MemberKind, LockMode)] = &[
     ("", Lifetime::Ephemeral, MemberKind::BareLock, LockMode::Exclusive),
     ("n_", Lifetime::Ephemeral, MemberKind::ApacheCandidate, LockMode::Candidate),
     ("n-", Lifetime::Ephemeral, MemberKind::ClientLock, LockMode::Exclusive),
