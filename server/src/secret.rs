@@ -1,10 +1,12 @@
-//! Secrets, random ids and hashes.
+//! Secrets, PEM files, random ids and hashes.
 
 use std::path::Path;
 
 use rustix::process::{Gid, getegid, getgroups};
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
 /// A text that debug output hides, and that is overwritten in memory when it is dropped.
@@ -67,6 +69,19 @@ pub fn read_private_file(path: &Path) -> Result<String, String> {
 fn is_trusted_group(group: u32) -> bool {
     let own = getgroups().unwrap_or_default().into_iter().chain([getegid()]);
     own.map(Gid::as_raw).chain([0]).any(|trusted| trusted == group)
+}
+
+pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
+        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+        Ok(_) => Err(format!("`{}`: the file contains no certificate", path.display())),
+        Err(error) => Err(format!("`{}`: {error}", path.display())),
+    }
+}
+
+pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    PrivateKeyDer::from_pem_slice(read_private_file(path)?.as_bytes())
+        .map_err(|_| format!("`{}`: the file contains no private key", path.display()))
 }
 
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {

@@ -1,21 +1,19 @@
 //! Reads where the console listens: `listen`, `ops_listen`, `base_path`, `drain_s`, `allowed_hosts`, `trusted_proxies` and `[tls]`.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
 use serde::Deserialize;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zooscope_protocol::auth::AuthMode;
 
 use super::auth::parse_networks;
 use super::{Error, File, invalid};
 use crate::auth::settings::Auth;
-use crate::secret::read_private_file;
+use crate::secret::{read_certificates, read_private_key};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listen {
@@ -45,22 +43,13 @@ pub struct Certificate {
 
 impl Certificate {
     pub fn read(&self) -> Result<Arc<ServerConfig>, Error> {
-        let file_error = |key: &str, path: &Path, why: &str| {
-            Error::value(format!("tls.{key}"), format!("`{}`: {why}", path.display()))
-        };
-        let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_file_iter(&self.certificate)
-            .and_then(Iterator::collect)
-            .map_err(|error| file_error("certificate", &self.certificate, &error.to_string()))?;
-        if chain.is_empty() {
-            return Err(file_error("certificate", &self.certificate, "the file contains no certificate"));
-        }
-        let text = read_private_file(&self.key).map_err(|why| Error::value("tls.key", why))?;
-        let key = PrivateKeyDer::from_pem_slice(text.as_bytes())
-            .map_err(|_| file_error("key", &self.key, "the file contains no private key"))?;
+        let chain =
+            read_certificates(&self.certificate).map_err(|why| Error::value("tls.certificate", why))?;
+        let key = read_private_key(&self.key).map_err(|why| Error::value("tls.key", why))?;
         let mut config = ServerConfig::builder()
             .with_no_client_auth()
             .with_single_cert(chain, key)
-            .map_err(|error| file_error("key", &self.key, &error.to_string()))?;
+            .map_err(|error| Error::value("tls.key", format!("`{}`: {error}", self.key.display())))?;
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         Ok(Arc::new(config))
     }

@@ -1,17 +1,15 @@
 //! The addresses, credentials and TLS settings of an ensemble.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, io};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Take};
 use tokio::net::TcpStream;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use zooscope_protocol::{PathError, ZnodePath};
 
-use crate::secret::{Secret, read_private_file};
+use crate::secret::{Secret, read_certificates, read_private_key};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectOptions {
@@ -56,32 +54,19 @@ impl ConnectOptions {
 impl TlsFiles {
     /// Reads the files. The error contains the configuration key below `tls` and a message.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
-        let file_error =
-            |key: &'static str, path: &Path, why: &str| (key, format!("`{}`: {why}", path.display()));
         let mut roots = RootCertStore::empty();
-        for certificate in read_certificates(&self.ca).map_err(|why| file_error("ca", &self.ca, &why))? {
-            roots.add(certificate).map_err(|error| file_error("ca", &self.ca, &error.to_string()))?;
+        for certificate in read_certificates(&self.ca).map_err(|why| ("ca", why))? {
+            roots.add(certificate).map_err(|error| ("ca", format!("`{}`: {error}", self.ca.display())))?;
         }
         let builder = ClientConfig::builder().with_root_certificates(roots);
         let Some((certificate, key)) = &self.client_certificate else {
             return Ok(Arc::new(builder.with_no_client_auth()));
         };
-        let chain =
-            read_certificates(certificate).map_err(|why| file_error("certificate", certificate, &why))?;
-        let text = read_private_file(key).map_err(|why| ("key", why))?;
-        let private_key = PrivateKeyDer::from_pem_slice(text.as_bytes())
-            .map_err(|_| file_error("key", key, "it contains no private key"))?;
-        let config = builder
-            .with_client_auth_cert(chain, private_key)
-            .map_err(|error| file_error("key", key, &error.to_string()))?;
-        Ok(Arc::new(config))
+        let chain = read_certificates(certificate).map_err(|why| ("certificate", why))?;
+        let private_key = read_private_key(key).map_err(|why| ("key", why))?;
+        let config = builder.with_client_auth_cert(chain, private_key);
+        config.map(Arc::new).map_err(|error| ("key", format!("`{}`: {error}", key.display())))
     }
-}
-
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let certificates: Vec<_> =
-        CertificateDer::pem_file_iter(path).and_then(Iterator::collect).map_err(|error| error.to_string())?;
-    if certificates.is_empty() { Err("it contains no certificate".to_owned()) } else { Ok(certificates) }
 }
 
 /// `HOST:PORT[,HOST:PORT…][/chroot]`, as ZooKeeper's own clients use it.
