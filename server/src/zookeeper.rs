@@ -5,7 +5,7 @@ mod relay;
 mod session;
 mod srvr;
 
-pub use connect::{ConnectOptions, ConnectString, ConnectStringError, Credentials, Scheme, Server, TlsFiles};
+pub use connect::{ConnectOptions, ConnectString, Credentials, Scheme, Server, TlsFiles};
 pub use session::{CommitError, ConnectionState, Read, ReadResult, SessionHandle, Watch, WatchEvent, Write};
 pub use srvr::server_version;
 

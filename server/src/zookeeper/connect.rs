@@ -7,7 +7,7 @@ use std::{fmt, io};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Take};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
-use zooscope_protocol::{PathError, ZnodePath};
+use zooscope_protocol::ZnodePath;
 
 use crate::secret::{Secret, read_certificates, read_private_key};
 
@@ -84,34 +84,20 @@ pub struct Server {
     pub tls: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ConnectStringError {
-    #[error("it names no server; write HOST:PORT, such as 10.0.0.1:2181")]
-    NoServer,
-    #[error("`{0}` names no host; write HOST:PORT, such as 10.0.0.1:2181")]
-    NoHost(String),
-    #[error("`{0}` has no port from 1 to 65535")]
-    InvalidPort(String),
-    #[error("`{0}` is not a host name")]
-    InvalidHost(String),
-    #[error("the chroot `{0}` is not a valid path: {1}")]
-    InvalidChroot(String, PathError),
-}
-
 impl ConnectString {
     const DEFAULT_PORT: u16 = 2181;
 
     /// A server may be preceded by `tcp://` or `tcp+tls://`.
-    pub fn parse(text: &str) -> Result<Self, ConnectStringError> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let start = text.rfind("://").map_or(0, |at| at + 3);
         let (servers, chroot) = match text[start..].find('/') {
             Some(at) => text.split_at(start + at),
             None => (text, "/"),
         };
         let chroot = ZnodePath::parse(chroot)
-            .map_err(|error| ConnectStringError::InvalidChroot(chroot.to_owned(), error))?;
+            .map_err(|error| format!("the chroot `{chroot}` is not a valid path: {error}"))?;
         if servers.trim().is_empty() {
-            return Err(ConnectStringError::NoServer);
+            return Err("it names no server; write HOST:PORT, such as 10.0.0.1:2181".to_owned());
         }
         let servers = servers.split(',').map(Server::parse).collect::<Result<_, _>>()?;
         Ok(Self { servers, chroot })
@@ -140,12 +126,12 @@ impl Server {
         Ok(stream.take(max_answer_bytes))
     }
 
-    fn parse(text: &str) -> Result<Self, ConnectStringError> {
+    fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let (tls, address) = match text.split_once("://") {
             Some(("tcp+tls", rest)) => (true, rest),
             Some(("tcp", rest)) => (false, rest),
-            Some(_) => return Err(ConnectStringError::InvalidHost(text.to_owned())),
+            Some(_) => return Err(format!("`{text}` is not a host name")),
             None => (false, text),
         };
         let (name, port) = match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
@@ -154,16 +140,16 @@ impl Server {
             None => address.split_once(':').map_or((address, None), |(name, port)| (name, Some(port))),
         };
         if name.is_empty() {
-            return Err(ConnectStringError::NoHost(text.to_owned()));
+            return Err(format!("`{text}` names no host; write HOST:PORT, such as 10.0.0.1:2181"));
         }
         let is_host_character =
             |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
         if !name.chars().all(is_host_character) {
-            return Err(ConnectStringError::InvalidHost(text.to_owned()));
+            return Err(format!("`{text}` is not a host name"));
         }
         match port.map_or(Ok(ConnectString::DEFAULT_PORT), str::parse) {
             Ok(port @ 1..) => Ok(Self { host: name.to_owned(), port, tls }),
-            _ => Err(ConnectStringError::InvalidPort(text.to_owned())),
+            _ => Err(format!("`{text}` has no port from 1 to 65535")),
         }
     }
 }
@@ -218,7 +204,7 @@ mod tests {
             ("a:1/x/../y", "chroot"),
             ("a:1//", "chroot"),
         ] {
-            let error = ConnectString::parse(text).expect_err(text).to_string();
+            let error = ConnectString::parse(text).expect_err(text);
             assert!(error.contains(expected), "{text}: {error}");
         }
     }
