@@ -21,7 +21,7 @@ use clap::Args;
 use clap::builder::FalseyValueParser;
 use serde::Deserialize;
 use zooscope_model::{Declarations, Thresholds};
-use zooscope_protocol::{AuthMode, Declaration, PathPattern};
+use zooscope_protocol::{Declaration, PathPattern};
 
 use self::sources::Sources;
 use crate::alerts::Receiver;
@@ -159,45 +159,6 @@ impl Config {
             flags,
             File { cluster, recipe, dead_letter, thresholds, history, read_only: true, ..File::default() },
         )
-    }
-
-    /// The values that are in force, without secrets.
-    pub fn settings(&self) -> Result<Vec<Setting>, Error> {
-        let (flags, mut resolved) = (&self.flags, Vec::new());
-        let mut add = |key: &str, value: toml::Value, source: String| {
-            resolved.push(Setting { key: key.to_owned(), value, source });
-        };
-        let flag = |name: &str| {
-            let is_argument = std::env::args_os()
-                .any(|argument| argument.to_string_lossy().starts_with(&format!("--{name}")));
-            if is_argument {
-                format!("--{name}")
-            } else {
-                format!("ZOOSCOPE_{}", name.to_uppercase().replace('-', "_"))
-            }
-        };
-        add("auth.mode", self.auth.mode.to_string().into(), "default".to_owned());
-        add("auth.idle", humantime::format_duration(self.auth.idle).to_string().into(), "default".to_owned());
-        if let Some(listen) = &flags.listen {
-            add("listen", listen.clone().into(), flag("listen"));
-        }
-        if let Some(folder) = &flags.data_dir {
-            add("data_dir", folder.display().to_string().into(), flag("data-dir"));
-        }
-        if flags.read_only {
-            add("read_only", true.into(), flag("read-only"));
-        }
-        for (index, cluster) in self.clusters.iter().take(flags.zookeeper.len()).enumerate() {
-            add(&format!("cluster.{index}.name"), cluster.name.clone().into(), flag("zookeeper"));
-            add(
-                &format!("cluster.{index}.zookeeper"),
-                cluster.mirror_access.connect.to_string().into(),
-                flag("zookeeper"),
-            );
-        }
-        let mut settings = Sources::read(flags)?.settings(flags, resolved);
-        settings.retain(|setting| setting.key != "auth.loopback_role" || self.auth.mode == AuthMode::None);
-        Ok(settings)
     }
 
     /// The flags already contain the environment variables.

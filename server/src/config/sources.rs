@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
+use zooscope_protocol::AuthMode;
 
-use super::{Error, Flags, invalid};
+use super::{Config, Error, Flags, invalid};
 
 /// It has two underscores, because Kubernetes sets `ZOOSCOPE_PORT` and others for a service of this name.
 const PREFIX: &str = "ZOOSCOPE__";
@@ -100,35 +101,60 @@ impl Sources {
             (related, _) => variable_name(related.map_or(key, String::as_str)),
         }
     }
+}
 
-    /// All values, without secrets. `resolved` has the values that flags set or that depend on other values.
-    pub(super) fn settings(&self, flags: &Flags, resolved: Vec<Setting>) -> Vec<Setting> {
-        let mut settings = BTreeMap::new();
-        let mut add = |key: String, value: Value, source: String| {
-            let is_secret = key.rsplit('.').next().is_some_and(|name| SECRET_KEYS.contains(&name));
-            let value = if is_secret { "(hidden)".into() } else { value };
-            settings.insert(key.clone(), Setting { key, value, source });
-        };
-        let mut explicit = self.table.clone();
+impl Config {
+    /// The values that are in force, without secrets.
+    pub fn settings(&self) -> Result<Vec<Setting>, Error> {
+        let (flags, mut sources) = (&self.flags, Sources::read(&self.flags)?);
         if !flags.zookeeper.is_empty() {
-            explicit.remove("cluster");
+            sources.table.remove("cluster");
         }
         let mut defaults: Table = toml::from_str(EXAMPLE).unwrap_or_default();
         if let Some(Value::Array(clusters)) = defaults.get_mut("cluster") {
-            let count =
-                explicit.get("cluster").and_then(Value::as_array).map_or(flags.zookeeper.len(), Vec::len);
-            *clusters = clusters.iter().cycle().take(count.max(1)).cloned().collect();
+            *clusters = clusters.iter().cycle().take(self.clusters.len()).cloned().collect();
         }
-        flatten(defaults).into_iter().for_each(|(key, value)| add(key, value, "default".to_owned()));
-        let explicit = flatten(explicit);
-        explicit.iter().for_each(|(key, value)| add(key.clone(), value.clone(), self.source(key)));
-        for Setting { key, value, source } in resolved {
-            if source != "default" || !explicit.contains_key(&key) {
-                add(key, value, source);
-            }
+
+        // A later value replaces an earlier one: defaults, then the file and variables, then flags.
+        let mut settings = BTreeMap::new();
+        let mut add = |key: &str, value: Value, source: &str| {
+            let is_secret = key.rsplit('.').next().is_some_and(|name| SECRET_KEYS.contains(&name));
+            let value = if is_secret { "(hidden)".into() } else { value };
+            settings
+                .insert(key.to_owned(), Setting { key: key.to_owned(), value, source: source.to_owned() });
+        };
+        flatten(defaults).into_iter().for_each(|(key, value)| add(&key, value, "default"));
+        add("auth.mode", self.auth.mode.to_string().into(), "default");
+        add("auth.idle", humantime::format_duration(self.auth.idle).to_string().into(), "default");
+        for (key, value) in flatten(sources.table.clone()) {
+            add(&key, value, &sources.source(&key));
         }
-        settings.into_values().collect()
+        if let Some(listen) = &flags.listen {
+            add("listen", listen.clone().into(), &flag_source("listen"));
+        }
+        if let Some(folder) = &flags.data_dir {
+            add("data_dir", folder.display().to_string().into(), &flag_source("data-dir"));
+        }
+        if flags.read_only {
+            add("read_only", true.into(), &flag_source("read-only"));
+        }
+        for (index, cluster) in self.clusters.iter().take(flags.zookeeper.len()).enumerate() {
+            let (connect, source) = (cluster.mirror_access.connect.to_string(), flag_source("zookeeper"));
+            add(&format!("cluster.{index}.name"), cluster.name.clone().into(), &source);
+            add(&format!("cluster.{index}.zookeeper"), connect.into(), &source);
+        }
+        if self.auth.mode != AuthMode::None {
+            settings.remove("auth.loopback_role");
+        }
+        Ok(settings.into_values().collect())
     }
+}
+
+/// The flag if it is on the command line, otherwise its variable.
+fn flag_source(name: &str) -> String {
+    let flag = format!("--{name}");
+    let is_argument = std::env::args_os().any(|argument| argument.to_string_lossy().starts_with(&flag));
+    if is_argument { flag } else { format!("ZOOSCOPE_{}", name.to_uppercase().replace('-', "_")) }
 }
 
 fn variable_name(key: &str) -> String {
