@@ -100,8 +100,8 @@ pub(super) fn is_recorded(connection: &Connection, seq: u64, hash: &Hash) -> rus
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::audit::tests::config;
     use crate::audit::{AuditLog, Filter, VerifyError, verify};
-    use crate::config;
 
     fn entry(at: i64, id: &str, phase: AuditPhase) -> AuditEntry {
         let outcome = (phase == AuditPhase::Outcome).then(|| "done".to_owned());
@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(verify(folder.path(), Some(&second), &[]).unwrap().seq, 4);
         assert_eq!(archive(&store, Timestamp(30)).unwrap(), None, "all old entries are archived");
         drop(store);
-        let audit = AuditLog::open(folder.path(), &config::Audit::default()).unwrap();
+        let audit = AuditLog::open(folder.path(), &config()).unwrap();
         let page = audit.page(Filter::default(), 10).await.unwrap();
         let entries: Vec<_> = page.items.iter().map(|entry| (entry.seq, entry.kind.as_str())).collect();
         assert_eq!(entries, [(8, "archive"), (7, "archive"), (6, "release"), (5, "release")]);

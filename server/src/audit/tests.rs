@@ -7,7 +7,7 @@ use super::*;
 
 pub(super) fn config() -> config::Audit {
     let masks = vec![zooscope_protocol::PathPattern::parse("/secret/**").unwrap()];
-    config::Audit { data_bytes: 8, masks, ..config::Audit::default() }
+    config::Audit { keep_days: 365, data_bytes: 8, masks }
 }
 
 fn open(folder: &Path) -> AuditLog {

@@ -90,61 +90,46 @@ pub(super) fn check_range<T: PartialOrd + Display + Copy>(
 }
 
 /// `[thresholds]`, in seconds.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct ThresholdsTable {
-    held_s: [u64; 3],
-    waiting_s: [u64; 3],
-    queue_s: u64,
-    taken_s: u64,
-    returns: u32,
-    wedged_s: u64,
-    left_over_s: u64,
-    abandoned_s: u64,
-}
-
-impl Default for ThresholdsTable {
-    fn default() -> Self {
-        let Thresholds { held, waiting, queue, taken, returns, wedged, left_over, abandoned } =
-            Thresholds::default();
-        let to_array = |levels: SeverityLevels| [levels.watch, levels.warn, levels.critical];
-        Self {
-            held_s: to_array(held),
-            waiting_s: to_array(waiting),
-            queue_s: queue,
-            taken_s: taken,
-            returns,
-            wedged_s: wedged,
-            left_over_s: left_over,
-            abandoned_s: abandoned,
-        }
-    }
+    held_s: Option<[u64; 3]>,
+    waiting_s: Option<[u64; 3]>,
+    queue_s: Option<u64>,
+    taken_s: Option<u64>,
+    returns: Option<u32>,
+    wedged_s: Option<u64>,
+    left_over_s: Option<u64>,
+    abandoned_s: Option<u64>,
 }
 
 impl ThresholdsTable {
     pub(super) fn parse(self) -> Result<Thresholds, Error> {
-        check_range("thresholds.returns", self.returns, 2..=1_000)?;
+        let default = Thresholds::default();
+        let returns = self.returns.unwrap_or(default.returns);
+        check_range("thresholds.returns", returns, 2..=1_000)?;
         Ok(Thresholds {
-            held: levels("thresholds.held_s", self.held_s)?,
-            waiting: levels("thresholds.waiting_s", self.waiting_s)?,
-            queue: seconds("thresholds.queue_s", self.queue_s)?,
-            taken: seconds("thresholds.taken_s", self.taken_s)?,
-            returns: self.returns,
-            wedged: seconds("thresholds.wedged_s", self.wedged_s)?,
-            left_over: seconds("thresholds.left_over_s", self.left_over_s)?,
-            abandoned: seconds("thresholds.abandoned_s", self.abandoned_s)?,
+            held: self.held_s.map_or(Ok(default.held), |held| levels("held_s", held))?,
+            waiting: self.waiting_s.map_or(Ok(default.waiting), |waiting| levels("waiting_s", waiting))?,
+            queue: seconds("queue_s", self.queue_s.unwrap_or(default.queue))?,
+            taken: seconds("taken_s", self.taken_s.unwrap_or(default.taken))?,
+            returns,
+            wedged: seconds("wedged_s", self.wedged_s.unwrap_or(default.wedged))?,
+            left_over: seconds("left_over_s", self.left_over_s.unwrap_or(default.left_over))?,
+            abandoned: seconds("abandoned_s", self.abandoned_s.unwrap_or(default.abandoned))?,
         })
     }
 }
 
 fn seconds(key: &str, value: u64) -> Result<u64, Error> {
     const YEAR_S: u64 = 365 * 86_400;
-    check_range(key, value, 1..=YEAR_S).map(|()| value)
+    check_range(&format!("thresholds.{key}"), value, 1..=YEAR_S).map(|()| value)
 }
 
 fn levels(key: &str, [watch, warn, critical]: [u64; 3]) -> Result<SeverityLevels, Error> {
     if watch > warn || warn > critical {
-        return invalid(key, "the three numbers must not decrease: info, warning, critical");
+        let why = "the three numbers must not decrease: info, warning, critical";
+        return invalid(format!("thresholds.{key}"), why);
     }
     Ok(SeverityLevels {
         watch: seconds(key, watch)?,
@@ -180,13 +165,6 @@ struct AuditMaskTable {
 impl Default for AuditTable {
     fn default() -> Self {
         Self { keep_days: 365, data_bytes: 1_024, mask: Vec::new() }
-    }
-}
-
-impl Default for Audit {
-    fn default() -> Self {
-        let AuditTable { keep_days, data_bytes, .. } = AuditTable::default();
-        Self { keep_days, data_bytes, masks: Vec::new() }
     }
 }
 
