@@ -148,31 +148,31 @@ impl Authorizer {
         paths: &BTreeSet<ZnodePath>,
         cluster: &str,
     ) -> Result<Requirements, Refusal> {
-        let policy = self.policy();
-        let visibility = policy.visibility(principal.role, cluster);
+        let (policy, role) = (self.policy(), principal.role);
+        let visibility = policy.visibility(role, cluster);
         let mut requirements = Requirements::default();
         for permission in permissions.iter().copied() {
             self.check_actions_enabled(permission)?;
             if permission == Permission::Approve && principal.can_approve() {
                 // Approvers need no role, but rules can deny it.
                 let denial =
-                    |path: &ZnodePath| policy.denial_reason(principal.role, permission, cluster, path);
-                paths.iter().find_map(denial).map_or(Ok(()), |reason| Err(forbidden(reason)))?;
+                    paths.iter().find_map(|path| policy.denial_reason(role, permission, cluster, path));
+                if let Some(reason) = denial {
+                    return Err(forbidden(reason));
+                }
                 continue;
             }
             if paths.is_empty() {
-                check_role(principal, permission)?;
+                permission.check_role(role).map_err(forbidden)?;
                 continue;
             }
             for path in paths {
                 if permission.writes() && !visibility.can_see(path) {
                     // Without the role, the answer must be the same for hidden and for missing paths.
-                    check_role(principal, permission)?;
-                    let role = principal.role;
+                    permission.check_role(role).map_err(forbidden)?;
                     return Err(forbidden(format!("the role {role} cannot see all paths that this affects")));
                 }
-                let checked = policy.check(principal.role, permission, cluster, path);
-                requirements.merge(&checked.map_err(forbidden)?);
+                requirements.merge(&policy.check(role, permission, cluster, path).map_err(forbidden)?);
             }
             if permission.writes() {
                 requirements.rates.insert(self.action_rate.clone());
@@ -333,13 +333,6 @@ impl Authorizer {
         );
         Err(Refusal::new(RefusalCode::Frozen, detail))
     }
-}
-
-fn check_role(principal: &Principal, permission: Permission) -> Result<(), Refusal> {
-    if principal.role >= permission.min_role() {
-        return Ok(());
-    }
-    Err(forbidden(permission.missing_role(principal.role)))
 }
 
 fn forbidden(detail: String) -> Refusal {

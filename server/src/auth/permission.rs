@@ -86,9 +86,12 @@ impl Permission {
         DEFINITIONS[self as usize].2
     }
 
-    /// Always the same text, so that it doesn't reveal whether a rule for a hidden path exists.
-    pub fn missing_role(self, role: Role) -> String {
-        format!("`{}` needs the role {}; yours is {role}", self.name(), self.min_role())
+    /// Compares with the default role. The text is always the same, so it doesn't reveal whether a rule for a hidden path exists.
+    pub fn check_role(self, role: Role) -> Result<(), String> {
+        if role >= self.min_role() {
+            return Ok(());
+        }
+        Err(format!("`{}` needs the role {}; yours is {role}", self.name(), self.min_role()))
     }
 
     /// Whether it writes to ZooKeeper.

@@ -124,19 +124,22 @@ impl Policy {
             return Err(why);
         }
         // `allow` and `require` apply only to writes.
-        let find = |filter: &dyn Fn(&Rule) -> bool| {
-            self.most_specific(cluster, path, filter).filter(|_| permission.writes())
-        };
-        match find(&|rule| rule.allow.is_some()) {
-            Some(rule) if !rule.allows(role, permission) => {
+        if !permission.writes() {
+            return permission.check_role(role).map(|()| Requirements::default());
+        }
+        match self.most_specific(cluster, path, |rule| rule.allow.is_some()) {
+            None => permission.check_role(role)?,
+            Some(rule) if rule.allows(role, permission) => {}
+            Some(rule) => {
                 let (path, name) = (&rule.path, permission.name());
                 return Err(format!("the rule for `{path}` does not allow `{name}` to the role {role}"));
             }
-            None if role < permission.min_role() => return Err(permission.missing_role(role)),
-            Some(_) | None => {}
         }
-        let applicable = find(&|rule| rule.require.is_some() && rule.applies_to.contains(&permission));
-        Ok(applicable.and_then(|rule| rule.require.clone()).unwrap_or_default())
+        let applies = |rule: &Rule| rule.require.is_some() && rule.applies_to.contains(&permission);
+        Ok(self
+            .most_specific(cluster, path, applies)
+            .and_then(|rule| rule.require.clone())
+            .unwrap_or_default())
     }
 
     /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none.
