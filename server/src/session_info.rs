@@ -63,9 +63,8 @@ pub struct SessionPoller {
     /// When the sessions were last queried.
     sessions_at: Option<ClockReading>,
     watches_at: Option<Instant>,
+    /// The result of the query at `watches_at`.
     watches: BTreeMap<ZnodePath, LockWatches>,
-    /// When the watches of each lock were last queried.
-    watches_queried: BTreeMap<ZnodePath, Instant>,
     /// For each server, why its watches are unknown.
     watch_errors: Vec<Option<String>>,
     candidates_at: Option<Instant>,
@@ -103,7 +102,6 @@ impl SessionPoller {
             sessions_at: None,
             watches_at: None,
             watches: BTreeMap::new(),
-            watches_queried: BTreeMap::new(),
             watch_errors: vec![None; connect.servers().len()],
             candidates_at: None,
             candidate_rounds: 0,
@@ -142,26 +140,23 @@ impl SessionPoller {
             candidates.rotate_left(first);
             candidates.truncate(MAX_CANDIDATES);
         }
-        let is_lock_due = |path: &ZnodePath| is_due(self.watches_queried_at(requested, path), POLL_INTERVAL);
+        let is_lock_due = |path: &ZnodePath| is_due(self.watches_at, self.watches_interval(requested, path));
         let watches = sessions || requested.locks.iter().any(is_lock_due);
         DueQueries { sessions, locks: if watches { requested.locks.clone() } else { Vec::new() }, candidates }
     }
 
-    /// When the watches of a lock were last queried; `None` if that is too long ago for an action.
-    fn watches_queried_at(&self, requested: &RequestedInfo, path: &ZnodePath) -> Option<Instant> {
+    /// How long after the last query the watches of a lock are due: sooner if they are unknown, or too old for an action.
+    fn watches_interval(&self, requested: &RequestedInfo, path: &ZnodePath) -> Duration {
         let is_recent = self.watches.get(path).is_some_and(|watches| watches.at >= requested.watches_since);
-        self.watches_queried.get(path).copied().filter(|_| is_recent)
+        if is_recent { POLL_INTERVAL } else { WATCHES_INTERVAL }
     }
 
     /// When to query or to discard next, unless there is a new request before.
     fn next_poll(&self, requested: &RequestedInfo) -> Option<Instant> {
         let sessions_at = self.sessions_at.map(|at| at.instant);
         let sessions = sessions_at.filter(|_| requested.sessions).map(|at| at + POLL_INTERVAL);
-        let watches =
-            requested.locks.iter().filter_map(|path| match self.watches_queried_at(requested, path) {
-                Some(at) => Some(at + POLL_INTERVAL),
-                None => self.watches_at.map(|at| at + WATCHES_INTERVAL),
-            });
+        let intervals = requested.locks.iter().map(|path| self.watches_interval(requested, path));
+        let watches = intervals.filter_map(|interval| Some(self.watches_at? + interval));
         let discard = sessions_at.filter(|_| self.has_report()).map(|at| at + MAX_AGE);
         watches.chain(sessions).chain(discard).min()
     }
@@ -173,7 +168,6 @@ impl SessionPoller {
     fn discard_old(&mut self) {
         if self.has_report() && self.sessions_at.is_none_or(|at| at.instant.elapsed() >= MAX_AGE) {
             self.watches.clear();
-            self.watches_queried.clear();
             self.reports.send_replace(Arc::default());
         }
     }
@@ -193,7 +187,6 @@ impl SessionPoller {
         let locks = [due.locks, due.candidates].concat();
         if !locks.is_empty() {
             self.watches_at = Some(now.instant);
-            self.watches_queried = locks.iter().map(|lock| (lock.clone(), now.instant)).collect();
         }
         let filter = &WatchFilter { chroot: self.chroot.clone(), locks };
         let mut watchers = vec![None; self.servers.len()];
