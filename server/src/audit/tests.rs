@@ -1,5 +1,3 @@
-use std::path::Path;
-
 use zooscope_protocol::api::AuditIdentity;
 use zooscope_protocol::{AclEntry, Stat, Zxid};
 
@@ -10,8 +8,10 @@ pub(super) fn config() -> config::Audit {
     config::Audit { keep_days: 365, data_bytes: 8, masks }
 }
 
-fn open(folder: &Path) -> AuditLog {
-    AuditLog::open(folder, &config()).unwrap()
+fn new_log() -> (tempfile::TempDir, AuditLog) {
+    let folder = tempfile::tempdir().unwrap();
+    let audit = AuditLog::open(folder.path(), &config()).unwrap();
+    (folder, audit)
 }
 
 pub(crate) fn plan(path: &str) -> Plan {
@@ -39,6 +39,10 @@ fn release(id: &str, path: &str) -> AuditEntry {
     }
 }
 
+async fn record_release(audit: &AuditLog, id: &str, path: &str) {
+    audit.record_intent(&release(id, path), &plan(path)).await.unwrap();
+}
+
 async fn record_refusal(audit: &AuditLog, action: &AuditEntry, detail: &str) {
     audit.record_outcome(action, "refused", Some(detail.to_owned()), None).await.unwrap();
 }
@@ -55,15 +59,14 @@ async fn matching_entries(audit: &AuditLog, filter: Filter) -> Vec<u64> {
 
 #[tokio::test]
 async fn open_action_survives_restart_until_resolved() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
-    audit.record_intent(&release("a", "/l/x"), &plan("/l/x")).await.unwrap();
-    audit.record_intent(&release("b", "/l/y"), &plan("/l/y")).await.unwrap();
+    let (folder, audit) = new_log();
+    record_release(&audit, "a", "/l/x").await;
+    record_release(&audit, "b", "/l/y").await;
     record_refusal(&audit, &release("b", "/l/y"), "gone").await;
-    audit.record_intent(&release("c", "/l/z"), &plan("/l/z")).await.unwrap();
+    record_release(&audit, "c", "/l/z").await;
     audit.record_outcome(&release("c", "/l/z"), "unknown", None, None).await.unwrap();
     drop(audit);
-    let audit = open(folder.path());
+    let audit = AuditLog::open(folder.path(), &config()).unwrap();
     audit.record_missing_marker("c").await.unwrap();
     let open = audit.open_actions().await.unwrap();
     let open: Vec<_> = open.iter().map(|entry| (&*entry.audit_id, entry.detail.as_deref())).collect();
@@ -74,8 +77,7 @@ async fn open_action_survives_restart_until_resolved() {
 
 #[tokio::test]
 async fn interrupted_event_is_closed_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
+    let (_folder, audit) = new_log();
     let event =
         audit.record_event_intent(author("ann", "::1"), "recipe", "save it".to_owned()).await.unwrap();
     for _ in 0..2 {
@@ -88,9 +90,8 @@ async fn interrupted_event_is_closed_once() {
 
 #[tokio::test]
 async fn filters_select_matching_entries() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
-    audit.record_intent(&release("a", "/l/x"), &plan("/l/x")).await.unwrap();
+    let (_folder, audit) = new_log();
+    record_release(&audit, "a", "/l/x").await;
     record_refusal(&audit, &release("a", "/l/x"), "100% gone").await;
     audit.record_intent(&release("b", "/l"), &plan("/l/y")).await.unwrap();
     audit.record_denial(author("bob_", "::1"), "login", None, None, "no such user".to_owned()).await;
@@ -128,10 +129,9 @@ async fn filters_select_matching_entries() {
 
 #[tokio::test]
 async fn snapshots_are_stored_whole_and_shown_redacted() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
+    let (folder, audit) = new_log();
     assert!(matches!(audit.save_snapshots("a", vec![snapshot("/l/x")]).await, Err(AuditError::NoIntent(_))));
-    audit.record_intent(&release("a", "/secret/l/x"), &plan("/secret/l/x")).await.unwrap();
+    record_release(&audit, "a", "/secret/l/x").await;
     let mut large = snapshot("/l/x");
     large.data = vec![0; ZnodeSnapshot::MAX_DATA_BYTES + 1];
     assert!(matches!(audit.save_snapshots("a", vec![large]).await, Err(AuditError::TooLarge(_))));
@@ -150,17 +150,16 @@ async fn snapshots_are_stored_whole_and_shown_redacted() {
     assert_eq!(action.lines[1].phase, AuditPhase::Snapshot);
     assert_eq!(verify(folder.path(), None, &[]).unwrap().entries, 2);
 
-    audit.record_intent(&release("b", "/l/x"), &self::plan("/l/x")).await.unwrap();
+    record_release(&audit, "b", "/l/x").await;
     let plan = audit.action("b").await.unwrap().unwrap().lines[0].plan.clone().unwrap();
     assert_eq!(plan["identities"][0]["identity"], "a long n", "cut");
 }
 
 #[tokio::test]
 async fn verify_reports_first_tampered_entry() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
+    let (folder, audit) = new_log();
     for id in ["a", "b", "c"] {
-        audit.record_intent(&release(id, "/l/x"), &plan("/l/x")).await.unwrap();
+        record_release(&audit, id, "/l/x").await;
         audit.save_snapshots(id, vec![snapshot("/l/x")]).await.unwrap();
     }
     drop(audit);
@@ -217,9 +216,8 @@ async fn verify_reports_first_tampered_entry() {
 
 #[tokio::test]
 async fn entry_hash_covers_every_column() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
-    audit.record_intent(&release("a", "/l/x"), &plan("/l/x")).await.unwrap();
+    let (folder, audit) = new_log();
+    record_release(&audit, "a", "/l/x").await;
     audit.save_snapshots("a", vec![snapshot("/l/x")]).await.unwrap();
     record_refusal(&audit, &release("a", "/l/x"), "gone").await;
     drop(audit);
@@ -249,9 +247,8 @@ const SQLITE_PAGE_BYTES: usize = 4096;
 
 #[tokio::test]
 async fn verify_finds_every_flipped_byte() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
-    audit.record_intent(&release("an-entry-to-find", "/l/x"), &plan("/l/x")).await.unwrap();
+    let (folder, audit) = new_log();
+    record_release(&audit, "an-entry-to-find", "/l/x").await;
     // Closing the last connection moves the write-ahead log into the database.
     drop(audit);
     let path = folder.path().join(store::FILE);
@@ -275,8 +272,7 @@ async fn verify_finds_every_flipped_byte() {
 
 #[tokio::test]
 async fn denials_above_the_limit_are_counted() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
+    let (_folder, audit) = new_log();
     let deny = || audit.record_denial(author("eve", "::1"), "login", None, None, "no".to_owned());
     for _ in 0..100 {
         deny().await;
@@ -292,8 +288,7 @@ async fn denials_above_the_limit_are_counted() {
 #[test]
 fn log_files_are_readable_by_owner_only() {
     use std::os::unix::fs::PermissionsExt as _;
-    let folder = tempfile::tempdir().unwrap();
-    let audit = open(folder.path());
+    let (folder, audit) = new_log();
     for entry in std::fs::read_dir(folder.path()).unwrap() {
         let entry = entry.unwrap();
         let mode = entry.metadata().unwrap().permissions().mode() & 0o777;
