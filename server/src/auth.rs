@@ -44,15 +44,12 @@ pub struct Principal {
     pub role_checked_at: Instant,
     /// `None` if each request is authenticated by itself.
     pub session: Option<SessionKey>,
-    /// `None` for people.
-    pub token: Option<TokenKey>,
+    /// The hash of the API token. `None` for people.
+    pub token: Option<[u8; 32]>,
 }
 
 /// The hash of a session's id.
 pub type SessionKey = [u8; 32];
-
-/// The hash of a token.
-pub type TokenKey = [u8; 32];
 
 impl Principal {
     /// The caller while authentication is off, which is only possible on loopback.

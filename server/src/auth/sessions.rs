@@ -32,7 +32,7 @@ pub struct Sessions {
 struct UserSession {
     principal: Principal,
     /// Identifies the session in the API. It is not a credential.
-    name: String,
+    public_id: String,
     agent: String,
     /// The address of the last request.
     address: IpAddr,
@@ -52,6 +52,7 @@ struct SavedSession {
     role: Role,
     mode: AuthMode,
     approver: bool,
+    /// The public id.
     name: String,
     agent: String,
     address: IpAddr,
@@ -74,7 +75,7 @@ impl SavedSession {
             role,
             mode,
             approver,
-            name: session.name.clone(),
+            name: session.public_id.clone(),
             agent: session.agent.clone(),
             address: session.address,
             idle: session.idle,
@@ -90,7 +91,7 @@ impl SavedSession {
             let age = u64::try_from(clock::now().0.saturating_sub(at.0)).ok()?;
             Instant::now().checked_sub(Duration::from_millis(age))
         };
-        let Self { key, name, agent, address, idle, .. } = self;
+        let Self { key, name: public_id, agent, address, idle, .. } = self;
         let principal = Principal {
             approver: self.approver,
             authenticated_at: self.authenticated_at.and_then(instant),
@@ -98,8 +99,8 @@ impl SavedSession {
             ..Principal::new(self.mode, self.subject, &self.user, self.role, address)
         };
         let (started_at, last_used_at) = (instant(self.started_at)?, instant(self.last_used_at)?);
-        (settings(&principal) == self.settings)
-            .then_some((key, UserSession { principal, name, agent, address, idle, started_at, last_used_at }))
+        let session = UserSession { principal, public_id, agent, address, idle, started_at, last_used_at };
+        (settings(&session.principal) == self.settings).then_some((key, session))
     }
 }
 
@@ -171,7 +172,7 @@ impl Sessions {
             end_oldest(&mut sessions, |_| true);
         }
         let session = UserSession {
-            name: random_id(),
+            public_id: random_id(),
             agent: agent.chars().take(MAX_AGENT_CHARS).collect(),
             address: principal.address,
             idle: idle.unwrap_or(self.idle),
@@ -221,7 +222,7 @@ impl Sessions {
             let (age, unused) = (now - session.started_at, now - session.last_used_at);
             let left = session.idle.saturating_sub(unused).min(self.absolute.saturating_sub(age));
             SignInSession {
-                id: session.name.clone(),
+                id: session.public_id.clone(),
                 current: principal.session == Some(*key),
                 agent: session.agent.clone(),
                 address: session.address,
@@ -239,9 +240,9 @@ impl Sessions {
         own
     }
 
-    /// Ends matching sessions of a user, by their key and name, and returns how many.
+    /// Ends matching sessions of a user, by their key and public id, and returns how many.
     pub fn end_for(&self, subject: &str, matches: impl Fn(&SessionKey, &str) -> bool) -> usize {
-        self.remove(|key, session| session.principal.subject == subject && matches(key, &session.name))
+        self.remove(|key, session| session.principal.subject == subject && matches(key, &session.public_id))
     }
 
     fn is_active(&self, session: &UserSession, now: Instant) -> bool {
