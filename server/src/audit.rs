@@ -69,7 +69,7 @@ impl From<AuditError> for Refusal {
     }
 }
 
-/// The detail of an intent whose transaction has no commit marker. It is compared after a restart.
+/// The detail of an intent whose transaction has no commit marker. Recovery looks for this text, so it must not change.
 pub const NO_MARKER_DETAIL: &str = "without a marker: the console may not write below /zooscope/ops";
 
 /// The `detail` that identifies the intents of a bulk job.

@@ -27,7 +27,7 @@ impl ClockReading {
         Self { instant: Instant::now(), time: now() }
     }
 
-    /// The current time if the wall clock has not been set since this reading.
+    /// This reading plus the elapsed time. It differs from [`now`] if the wall clock has jumped.
     pub fn expected_time(self) -> Timestamp {
         Timestamp(self.time.0 + self.instant.elapsed().as_millis() as i64)
     }

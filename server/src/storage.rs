@@ -11,7 +11,7 @@ use std::time::Duration;
 use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
 
 const LOCK_FILE: &str = "console.lock";
-/// Raise it when an older version could no longer use the data folder.
+/// The version of the data folder. Raise it when older releases can no longer use the folder.
 const FORMAT: u32 = 1;
 /// How long a connection waits for the lock of another process.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -110,7 +110,7 @@ pub(crate) fn create_private_folder(path: &Path) -> Result<(), FileError> {
     created.map_err(|source| FileError::new("create", path, source))
 }
 
-/// Opens a database for writing. An empty file gets the schema. Returns also the version of its schema.
+/// Opens a database for writing. An empty file gets the schema. Also returns the schema version that the file has.
 pub(crate) fn open_database(
     path: &Path,
     synchronous: &str,

@@ -29,7 +29,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
         .chain(plan.identities.iter().map(|znode| &znode.path))
         .chain(plan.excluded.iter().map(|znode| &znode.path))
         .any(|path| is_masked(path, config));
-    // Whole groups of base64.
+    // A multiple of three, so that the base64 text has no padding.
     let data_bytes = if masked { 0 } else { config.data_bytes.next_multiple_of(3) };
     let mask = |text: &mut String| {
         if masked {

@@ -36,7 +36,7 @@ pub struct Justification<'a> {
     pub ticket: Option<&'a str>,
     /// Whether the user typed the confirmation that the plan asks for.
     pub confirmed: bool,
-    /// Whether another person approved this very request.
+    /// Whether another person approved exactly this request.
     pub approved: bool,
 }
 
@@ -140,7 +140,7 @@ impl Authorizer {
         self.policy().visibility(principal.role, cluster)
     }
 
-    /// Checks permissions at all of these paths, without counting an action. Returns the requirements that the user must satisfy.
+    /// Checks permissions at all of these paths. Rate limits are not affected. Returns the requirements that the user must satisfy.
     pub fn check(
         &self,
         principal: &Principal,

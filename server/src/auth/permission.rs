@@ -151,7 +151,7 @@ pub fn written_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
     })
 }
 
-// Both functions name every field, so that a new one is not forgotten here.
+// The next two functions name every field, so that a new one is not forgotten here.
 
 fn action_paths(action: &Action) -> Vec<&ZnodePath> {
     match action {

@@ -185,7 +185,7 @@ impl Sessions {
         id
     }
 
-    /// The user of a session. The request counts as use.
+    /// Returns the user of a session, and resets its idle time.
     pub fn find(&self, id: &str, address: IpAddr) -> Option<Principal> {
         let key = sha256(id.as_bytes());
         let now = Instant::now();
@@ -200,7 +200,7 @@ impl Sessions {
         Some(Principal { address, ..session.principal.clone() })
     }
 
-    /// Whether a session is active. This does not count as use.
+    /// Whether a session is active. Its idle time is not reset.
     pub fn is_valid(&self, key: &SessionKey) -> bool {
         self.sessions.lock().get(key).is_some_and(|session| self.is_active(session, Instant::now()))
     }

@@ -84,7 +84,7 @@ impl Visibility {
         event.path.as_ref().is_none_or(|path| self.can_see(path))
     }
 
-    /// Whether the directories that a declared recipe names are visible. A pattern is a path itself.
+    /// Whether the directories that a declared recipe names are visible. Its pattern is checked as if it were a path.
     pub fn can_see_declaration(&self, declaration: &Declaration) -> bool {
         ZnodePath::parse(&declaration.path).is_ok_and(|path| self.can_see(&path))
     }
@@ -401,7 +401,7 @@ impl VisibleRevision {
         self.redact_text(named_paths(action), &mut refusal.detail);
     }
 
-    /// The same for a text about these znodes and those that it quotes.
+    /// Removes a text that quotes a hidden path, or names a client by masked data. `about` adds znodes that the text does not quote.
     pub fn redact_text(&self, about: impl IntoIterator<Item = ZnodePath>, text: &mut String) {
         let Some(visibility) = self.restriction() else { return };
         let quoted: Vec<_> = text.split('`').filter_map(|part| ZnodePath::parse(part).ok()).collect();

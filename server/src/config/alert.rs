@@ -1,4 +1,4 @@
-//! Reads `[[alert]]` and `[[metric]]`.
+//! Reads `[[alert]]`, `[[metric]]` and `public_url`.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -32,7 +32,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long answers are still forwarded after the client has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 64 * 1024;
-/// ZooKeeper accepts no longer path in a request.
+/// An event contains one path, and ZooKeeper limits requests to 1 MiB.
 const MAX_EVENT_BYTES: usize = 1024 * 1024 + 64;
 /// The client sends this instead of a session request to find a server that accepts writes.
 const ISRO_COMMAND: &[u8; 4] = b"isro";
@@ -64,7 +64,7 @@ pub(super) struct RelayState {
     pub(super) connect_error: Mutex<Option<String>>,
     /// The server of the newest connection.
     pub(super) server: Mutex<Option<Server>>,
-    /// The server sends one for each request.
+    /// The number of replies, and so of this session's requests.
     pub(super) replies: AtomicI64,
 }
 
@@ -87,7 +87,7 @@ enum RelayError {
 }
 
 impl Relay {
-    /// Errors: there is no free port, or the certificates cannot be read.
+    /// Fails if there is no free port, or if the certificates cannot be read.
     pub(super) async fn start(options: &ConnectOptions) -> io::Result<Self> {
         // Read for each session, because certificates are renewed while the console runs.
         let tls = options.tls.as_ref().map(|files| files.client_config()).transpose();
@@ -244,7 +244,7 @@ impl Upstream {
     }
 }
 
-/// Counts the events that were forwarded and not received from the client's queue yet.
+/// Counts the forwarded events that are still in the client's queue.
 #[derive(Debug, Default)]
 pub(super) struct EventBacklog {
     pending: Mutex<PendingEvents>,
@@ -269,7 +269,7 @@ impl EventBacklog {
     const MAX_BYTES: usize = 16 * 1024 * 1024;
     const TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 500 } else { 10_000 });
 
-    /// Waits until there is room for an event, and counts it. Errors: [`RelayError::TooManyEvents`].
+    /// Waits until there is room for an event, and counts it.
     async fn reserve(&self, length: usize, last_zxid: Zxid) -> Result<(), RelayError> {
         let reservation = async {
             loop {

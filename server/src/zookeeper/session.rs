@@ -118,7 +118,7 @@ pub enum CommitError {
 }
 
 impl SessionHandle {
-    /// Errors: [`Error::NoAnswer`] if no server with a valid certificate answers within about `session_timeout`.
+    /// Fails with [`Error::NoAnswer`] if no server with a valid certificate answers within about `session_timeout`.
     pub async fn open(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
         let relay = Relay::start(options).await.map_err(|error| Error::Connect(error.to_string()))?;
         let mut connector = zk::Client::connector()
@@ -173,7 +173,7 @@ impl SessionHandle {
         Some(requests.wrapping_sub(self.relay.state.replies.load(Ordering::Relaxed)))
     }
 
-    /// Errors: [`Error::Unsupported`] on servers before 3.6.
+    /// Fails with [`Error::Unsupported`] on servers before 3.6.
     pub async fn watch(&self) -> Result<Watch, Error> {
         let watcher = with_timeout(self.client.watch("/", zk::AddWatchMode::PersistentRecursive)).await?;
         Ok(Watch { watcher, relay: self.relay.state.clone() })
@@ -215,7 +215,7 @@ impl SessionHandle {
         Ok((acls.iter().map(to_acl_entry).collect(), to_stat(&stat)))
     }
 
-    /// Replaces an ACL of this version and returns the new stat.
+    /// Replaces the ACL if it has this version, and returns the new stat.
     pub async fn set_acl(&self, path: &ZnodePath, acl: &[AclEntry], acl_version: i32) -> Result<Stat, Error> {
         let acl: Vec<zk::Acl> = acl.iter().map(from_acl_entry).collect();
         Ok(to_stat(&with_timeout(self.client.set_acl(path.as_str(), &acl, Some(acl_version))).await?))
@@ -226,7 +226,7 @@ impl SessionHandle {
         with_timeout(self.client.sync("/")).await
     }
 
-    /// Replaces data of this version and returns the new stat.
+    /// Replaces the data if it has this version, and returns the new stat.
     pub async fn set_data(&self, path: &ZnodePath, data: &[u8], version: i32) -> Result<Stat, Error> {
         Ok(to_stat(&with_timeout(self.client.set_data(path.as_str(), data, Some(version))).await?))
     }
