@@ -3,7 +3,6 @@
 //! Everything stops with this process, even if it is killed; see [`child`].
 
 pub mod child;
-mod class_path;
 mod client;
 mod client_log;
 mod kazoo;
