@@ -5,7 +5,6 @@
 pub mod child;
 mod client;
 mod client_log;
-mod kazoo;
 mod locks;
 mod queues;
 pub mod workload;

@@ -19,16 +19,19 @@
 //! Every client has a session of its own, and writes its name as data if the library allows it.
 
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::child::Child;
 use crate::client::Clients;
 use crate::client_log::ClientLog;
-use crate::kazoo::KazooClients;
 use crate::{locks, queues};
 
+const KAZOO_SCRIPT: &str = include_str!("kazoo_clients.py");
+const KAZOO_STOP_TIMEOUT: Duration = Duration::from_secs(3);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
@@ -54,7 +57,8 @@ impl Options {
 pub struct Workload {
     stop: CancellationToken,
     tasks: TaskTracker,
-    kazoo: Result<KazooClients, String>,
+    /// One Python process runs all kazoo clients.
+    kazoo: Result<Child, String>,
 }
 
 impl Workload {
@@ -69,7 +73,7 @@ impl Workload {
         locks::start(&clients);
         queues::start(&clients);
         tasks.close();
-        Self { stop, tasks, kazoo: KazooClients::start(&options).await }
+        Self { stop, tasks, kazoo: start_kazoo(options).await }
     }
 
     /// The error message if the kazoo clients did not start.
@@ -80,7 +84,10 @@ impl Workload {
     pub async fn stop(mut self) {
         self.stop.cancel();
         if let Ok(kazoo) = &mut self.kazoo {
-            kazoo.stop().await;
+            // The script closes its sessions when its standard input ends.
+            drop(kazoo.process().stdin.take());
+            kazoo.wait_for_exit(KAZOO_STOP_TIMEOUT).await;
+            kazoo.kill();
         }
         if tokio::time::timeout(STOP_TIMEOUT, self.tasks.wait()).await.is_err() {
             tracing::warn!("some clients of the demo did not stop in time; their sessions will expire");
@@ -92,4 +99,34 @@ impl Drop for Workload {
     fn drop(&mut self) {
         self.stop.cancel();
     }
+}
+
+/// The error is a message for the user.
+async fn start_kazoo(options: Options) -> Result<Child, String> {
+    // The import check blocks.
+    let spawned = tokio::task::spawn_blocking(move || spawn_kazoo(&options)).await;
+    spawned.unwrap_or_else(|error| Err(error.to_string())).map_err(|reason| {
+        format!(
+            "The demo runs WITHOUT its kazoo clients (lock, read/write lock, semaphore, election, queues, deadlock): {reason}. To \
+             install kazoo, run `pip install --target DIR kazoo` and set PYTHONPATH=DIR (`make demo` does both)."
+        )
+    })
+}
+
+fn spawn_kazoo(options: &Options) -> Result<Child, String> {
+    let python = options.python.clone().unwrap_or_else(|| PathBuf::from("python3"));
+    let mut probe = Command::new(&python);
+    probe.args(["-c", "import kazoo"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    match probe.status() {
+        Ok(status) if status.success() => {}
+        Ok(_) => return Err(format!("{} cannot import kazoo", python.display())),
+        Err(error) => return Err(format!("{} cannot be started: {error}", python.display())),
+    }
+    let log = options.client_log.to_stdio().map_err(|error| error.to_string())?;
+    let mut command = Command::new(&python);
+    command
+        .args(["-u", "-c", KAZOO_SCRIPT, &options.connect, &options.deadlock_period.as_secs().to_string()])
+        .stdin(Stdio::piped())
+        .stdout(log);
+    Child::spawn(&mut command).map_err(|error| error.to_string())
 }
