@@ -79,7 +79,7 @@ impl Child {
         self.signal(Signal::CONT)
     }
 
-    pub fn terminate(&self) -> io::Result<()> {
+    pub(crate) fn terminate(&self) -> io::Result<()> {
         self.signal(Signal::TERM)
     }
 

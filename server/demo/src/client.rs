@@ -2,7 +2,6 @@
 //!
 //! These clients stand for the programs that the console observes, so they use `zookeeper_client` directly.
 
-use std::future::Future;
 use std::time::{Duration, UNIX_EPOCH};
 
 use tokio_util::sync::CancellationToken;

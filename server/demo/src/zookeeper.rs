@@ -105,15 +105,9 @@ impl PrivateZooKeeper {
                 .prefix("zooscope-zookeeper-")
                 .tempdir()
                 .map_err(|source| Error::Io { context: "making ZooKeeper's data directory", source })?;
-            let port = match options.port {
-                Some(port) => port,
-                None => free_port(options.address)?,
-            };
-            let admin_port = match (options.admin_server, options.admin_port) {
-                (false, _) => None,
-                (true, Some(port)) => Some(port),
-                (true, None) => Some(free_port(options.address)?),
-            };
+            let or_free = |port: Option<u16>| port.map_or_else(|| free_port(options.address), Ok);
+            let port = or_free(options.port)?;
+            let admin_port = if options.admin_server { Some(or_free(options.admin_port)?) } else { None };
             let mut server = Self {
                 child: None,
                 class_path: class_path.clone(),
@@ -142,7 +136,6 @@ impl PrivateZooKeeper {
         SocketAddr::new(self.options.address, self.port).to_string()
     }
 
-    /// The client port.
     pub fn port(&self) -> u16 {
         self.port
     }
@@ -157,7 +150,7 @@ impl PrivateZooKeeper {
     }
 
     /// The end of the log.
-    pub fn log(&self) -> String {
+    fn log(&self) -> String {
         const LINES: usize = 30;
         let text = fs::read(self.directory().join("zookeeper.log")).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -165,7 +158,7 @@ impl PrivateZooKeeper {
         lines[lines.len().saturating_sub(LINES)..].join("\n")
     }
 
-    pub fn is_running(&mut self) -> bool {
+    fn is_running(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| matches!(child.exit_status(), Ok(None)))
     }
 
@@ -363,7 +356,7 @@ fn contains_zookeeper_jar(directory: &Path) -> bool {
 }
 
 /// Finds a port that is free at this moment.
-pub fn free_port(address: IpAddr) -> Result<u16, Error> {
+fn free_port(address: IpAddr) -> Result<u16, Error> {
     TcpListener::bind((address, 0))
         .and_then(|listener| listener.local_addr())
         .map(|address| address.port())
