@@ -151,6 +151,7 @@ fn is_same_origin(origin: &str, host: &str, uses_tls: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use axum::body::Body;
+    use axum::http::StatusCode;
 
     use super::*;
 
@@ -203,7 +204,7 @@ mod tests {
             "",
         ] {
             let problem = check(&[("host", host)]).expect_err(host);
-            assert_eq!(problem.code(), RefusalCode::ForeignHost, "{host}");
+            assert_eq!(problem.into_response().status(), StatusCode::MISDIRECTED_REQUEST, "{host}");
         }
         let forwarded = [("host", "evil.example"), ("x-forwarded-host", "localhost")];
         assert!(check(&forwarded).is_err(), "X-Forwarded-Host is ignored");

@@ -24,7 +24,7 @@ impl Problem {
         Self::new(RefusalCode::BadRequest, detail)
     }
 
-    /// A failure of the server. Log the reason before.
+    /// A failure of the server whose cause has been logged.
     pub fn internal() -> Self {
         Self::new(RefusalCode::Internal, "internal error; see the server's log")
     }
@@ -33,10 +33,6 @@ impl Problem {
     pub fn log(message: &str, error: &dyn std::error::Error) -> Self {
         tracing::error!(error = %error_chain(error), "{message}");
         Self::internal()
-    }
-
-    pub fn code(&self) -> RefusalCode {
-        self.refusal.code
     }
 
     /// The response contains the new plan.
