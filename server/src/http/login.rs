@@ -212,7 +212,7 @@ pub(super) async fn oidc_backchannel(
     State(app): State<App>,
     Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
     form: Result<Form<LogoutForm>, FormRejection>,
-) -> Result<Response, Problem> {
+) -> Result<StatusCode, Problem> {
     let provider = oidc_provider(&app)?;
     let Ok(Form(LogoutForm { logout_token })) = form else {
         return Err(Problem::bad_request("send a form with `logout_token`"));
@@ -235,7 +235,7 @@ pub(super) async fn oidc_backchannel(
         let author = Author::unauthenticated("the OpenID provider", address);
         app.audit.record_event(author, "logout", detail).await;
     }
-    Ok((StatusCode::OK, [(header::CACHE_CONTROL, "no-store")]).into_response())
+    Ok(StatusCode::OK)
 }
 
 /// Whether browsers read this as a path on this site.
