@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::codec::json_name;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::history::{Incident, IncidentPage, MuteRequest};
 use zooscope_protocol::{Event, EventKind, Finding, RefusalCode, Timestamp, ZnodePath};
@@ -185,7 +186,7 @@ fn markdown(cluster: &str, incident: &Incident, now: Timestamp) -> String {
     let mut text = format!(
         "# Incident {id}: {title}\n\n{}\n\n- Cluster: {cluster}\n- Severity: {}\n- Start: {since:#}\n- End: {end}\n- Duration: {}\n",
         escape_markdown(&incident.sentence),
-        format!("{severity:?}").to_lowercase(),
+        json_name(severity),
         humantime::format_duration(duration),
     );
     if !incident.sessions.is_empty() {
