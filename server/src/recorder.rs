@@ -119,7 +119,7 @@ impl Recorder {
             return Ok(cached.clone());
         }
         let gap = self.gaps(at, Timestamp(at.0 + 1)).pop();
-        // The next file may begin before this time.
+        // Don't cache a moment that a later file may still cover.
         let is_final = gap.as_ref().map_or(file.until >= at, |gap| gap.until.is_some());
         let info = ClusterInfo {
             status: if gap.is_some() { ClusterStatus::Stale } else { ClusterStatus::Live },

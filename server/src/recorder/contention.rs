@@ -22,14 +22,14 @@ const COLUMNS: [(i64, i64); 3] = [(MINUTE_MS, 24 * HOUR_MS), (10 * MINUTE_MS, KE
 /// A map with more columns has wider ones.
 const MAX_MAP_COLUMNS: i64 = 200;
 
-/// The limits of a column.
+/// The limits for the rows that are stored for one column.
 const MAX_LOCKS: usize = 100;
 const MAX_SESSIONS_PER_LOCK: usize = 5;
 /// Limits the memory between two saves.
 const MAX_WAITS: usize = 100_000;
 /// The console was suspended or overloaded if the last sample is older.
 const MAX_SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
-/// The sum of all sessions of a lock that have no row.
+/// The session ID of the row that sums up all other sessions of a lock.
 const OTHER_SESSIONS: i64 = 0;
 
 /// The waits since the last save, in milliseconds by lock and session.
@@ -73,12 +73,12 @@ impl BlockedTime {
         }
     }
 
-    /// The waits until the next sample are unknown.
+    /// Doesn't count the time until the next sample.
     pub(super) fn pause(&mut self) {
         self.sampled_at = None;
     }
 
-    /// Returns the longest waits, and starts again.
+    /// Returns the longest waits, and resets all waits.
     pub(super) fn take(&mut self, revision: &Revision) -> Vec<Wait> {
         let waits = std::mem::take(&mut self.waits).into_iter();
         let wait = |((lock, session), blocked_ms)| Wait { lock, session, client: None, blocked_ms };

@@ -114,7 +114,7 @@ impl Monitor {
     }
 
     fn update_incidents(&self, revision: &Revision, now: ClockReading) {
-        // This takes a while in a large cluster, so it comes before the lock.
+        // This takes a while in a large cluster, so do it before locking the incidents.
         let findings = views::all_findings(revision);
         let sessions = |finding: &Finding| affected_sessions(revision, finding);
         let mut incidents = self.incidents.lock();
@@ -150,7 +150,7 @@ impl Monitor {
         self.incidents.lock().mute(incident, until);
     }
 
-    /// How long clients were blocked at visible locks. Blocks.
+    /// How long clients were blocked at visible locks. Waits for SQLite, so call it outside the async runtime.
     pub fn contention(
         &self,
         query: &ContentionQuery,
@@ -160,7 +160,7 @@ impl Monitor {
     }
 }
 
-/// Whether the interval since the last time is over. If so, it starts again.
+/// Whether `interval` has passed since `last`. If so, sets `last` to `now`.
 fn is_due(last: &mut Option<Instant>, interval: Duration, now: Instant) -> bool {
     let is_due = last.is_none_or(|last| now.duration_since(last) >= interval);
     if is_due {
@@ -169,7 +169,7 @@ fn is_due(last: &mut Option<Instant>, interval: Duration, now: Instant) -> bool 
     is_due
 }
 
-/// The sessions that own the evidence, and those that wait.
+/// The sessions that own the finding's znodes or wait for its lock.
 fn affected_sessions(revision: &Revision, finding: &Finding) -> Vec<SessionId> {
     const MAX_WAITING: usize = 100;
     let owners = finding.members.iter().filter_map(|path| revision.tree.get(path)?.stat().owner());

@@ -115,7 +115,7 @@ pub(super) fn nearest_change(
     }
 }
 
-/// Reads the records that don't belong to a single znode.
+/// Reads the declared recipes and the addresses of clients.
 fn read_common(file: &Connection, at: Timestamp) -> rusqlite::Result<RecordedMoment> {
     let sql = "SELECT recipes FROM declaration WHERE since <= ? ORDER BY since DESC LIMIT 1";
     let recipes: Option<String> = file.query_row(sql, [at.0], |row| row.get(0)).optional()?;

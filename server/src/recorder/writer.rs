@@ -134,7 +134,7 @@ impl RecordingThread {
     }
 
     fn receive(&mut self, revision: Arc<Revision>) {
-        // Their numbers have no gaps unless the channel was full.
+        // Revision numbers have no gaps unless the channel was full.
         let missed = revision.id.0.saturating_sub(self.newest.id.0 + 1);
         self.seen_until = self.seen_until.max(revision.at);
         self.newest = revision;
@@ -200,7 +200,7 @@ impl RecordingThread {
         self.check_clock();
         let is_live = self.newest.info.status == ClusterStatus::Live;
         if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
-            // For the addresses of clients.
+            // The recording stores the addresses of clients.
             self.session_info.request_sessions();
         }
         let result = if self.recording.is_some() { self.commit() } else { self.resume() };
@@ -230,7 +230,7 @@ impl RecordingThread {
             || recording.since.millis_until(self.seen_until) > MAX_FILE_MS;
         recording.write_causes(&self.mirror)?;
         if is_full {
-            // The file gets no further commit, so this second cannot wait.
+            // This is the file's last commit, so write the causes of the current second too.
             recording.write_causes(&self.mirror)?;
         }
         recording.file.commit(self.seen_until)?;
@@ -339,7 +339,7 @@ impl Recording {
         let mut written = 0;
         for path in paths.iter().cycle().skip(first).take(paths.len()) {
             let Some(mut queue) = views::queue(&self.revision, path) else { continue };
-            // The samples before this one have the same depths.
+            // The depths of the trend are already in the earlier samples.
             queue.trend.clear();
             if written < limit && self.queues.get(path) != Some(&queue) {
                 self.file.add_sample(path, at, Some(&queue))?;
