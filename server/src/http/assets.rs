@@ -20,7 +20,7 @@ const PAGE: &str = "index.html";
 const NO_SITE: &str = "<!doctype html><title>Zooscope</title><p>This build does not contain the site. Run <code>make site</code>, then build \
      the server again. The API works: <a href=\"/api/v1/clusters\">/api/v1/clusters</a>.";
 
-/// Serves a file, or the page for all paths that its router handles.
+/// Serves a file of the site, or `index.html` for the paths of the site's router.
 pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) -> Response {
     let path = uri.path().trim_start_matches('/');
     let is_page = path.is_empty() || path == PAGE || path == "login" || path.starts_with("c/");

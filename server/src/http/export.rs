@@ -31,9 +31,9 @@ use crate::telemetry::error_chain;
 use crate::zookeeper::Error;
 
 const FORMAT: &str = "zooscope.tree.1";
-/// By default, larger exports have no ACLs, because each needs a request.
+/// By default, larger exports have no ACLs, because each ACL needs a request.
 const MAX_DEFAULT_ACLS: u64 = 10_000;
-/// Each keeps an old revision in memory.
+/// Each export keeps an old revision in memory.
 const MAX_EXPORTS: usize = 4;
 /// Lines are sent as soon as they have this size.
 const CHUNK_BYTES: usize = 64 * 1024;
@@ -83,7 +83,7 @@ struct ExportedZnode {
 #[derive(Debug, Serialize)]
 struct Trailer {
     znodes: u64,
-    /// Of the lines of all znodes.
+    /// The hash of all lines between the header and the trailer.
     sha256: String,
 }
 

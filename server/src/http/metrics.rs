@@ -52,7 +52,7 @@ pub(super) async fn metrics(
     Ok(([(header::CONTENT_TYPE, content_type)], text).into_response())
 }
 
-/// The text in the format of OpenMetrics.
+/// Renders the metrics in the OpenMetrics format.
 fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     let mut all = Registry::default();
     register_process(&mut all);
@@ -119,7 +119,7 @@ fn to_prometheus_format(text: &str) -> String {
     text.lines().map(convert).collect()
 }
 
-/// By name.
+/// Gauge families by name.
 #[derive(Debug, Default)]
 struct Gauges(BTreeMap<&'static str, GaugeFamily>);
 

@@ -19,8 +19,8 @@ const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 /// The OpenID provider itself sends requests here, see [`super::login::oidc_backchannel`].
 const BACK_CHANNEL_PATH: &str = "/oidc/backchannel";
 
-/// Pages load only the console's own files, and no other site can embed them. HTML that scripts create passes the policy in
-/// `assets/js/sinks.js`.
+/// Pages load only the console's own files, and no other site can embed them. HTML that scripts create must pass the
+/// Trusted Types policy in `assets/js/sinks.js`.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; img-src 'self'; \
      font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; \
      require-trusted-types-for 'script'; trusted-types default";

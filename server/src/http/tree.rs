@@ -59,7 +59,7 @@ pub(super) async fn data(
         return Err(Error::NoAuth.into());
     }
     if node.truncated {
-        // The mirror has only its beginning.
+        // ZooKeeper did not answer, and the mirror has only the start of the data.
         return Err(Error::NoAnswer.into());
     }
     let etag = format!("\"{}-{}\"", node.stat.czxid, node.stat.version);
