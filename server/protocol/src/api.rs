@@ -393,13 +393,13 @@ pub struct SignInSession {
 
 impl std::fmt::Debug for LoginRequest {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Login").field("user", &self.user).finish_non_exhaustive()
+        formatter.debug_struct("LoginRequest").field("user", &self.user).finish_non_exhaustive()
     }
 }
 
 impl std::fmt::Debug for StepUpRequest {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("StepUp").finish_non_exhaustive()
+        formatter.debug_struct("StepUpRequest").finish_non_exhaustive()
     }
 }
 

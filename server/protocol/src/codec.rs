@@ -34,13 +34,12 @@ pub enum DecodeError {
     Json(#[source] serde_json::Error),
 }
 
-/// A frame could not be encoded.
 #[derive(Debug, thiserror::Error)]
-#[error("a frame could not be written as {codec}")]
-pub struct EncodeError {
-    codec: &'static str,
-    #[source]
-    source: Box<dyn std::error::Error + Send + Sync>,
+pub enum EncodeError {
+    #[error("a frame could not be written as zooscope.v1")]
+    Postcard(#[from] postcard::Error),
+    #[error("a frame could not be written as zooscope.v1.json")]
+    Json(#[from] serde_json::Error),
 }
 
 impl Codec {
@@ -60,10 +59,10 @@ impl Codec {
 
     /// Encodes a frame. Fails only for values that the encoding does not support, which no frame contains.
     pub fn encode<F: Serialize>(self, frame: &F) -> Result<Message, EncodeError> {
-        match self {
-            Self::Postcard => postcard::to_stdvec(frame).map(Message::Binary).map_err(|e| self.failed(e)),
-            Self::Json => serde_json::to_string(frame).map(Message::Text).map_err(|e| self.failed(e)),
-        }
+        Ok(match self {
+            Self::Postcard => Message::Binary(postcard::to_stdvec(frame)?),
+            Self::Json => Message::Text(serde_json::to_string(frame)?),
+        })
     }
 
     /// Wraps encoded content in a [`ServerFrame::Snapshot`], so that many subscribers share one encoding.
@@ -122,10 +121,6 @@ impl Codec {
             Message::Binary(bytes) => bytes.len(),
         };
         if length > Self::MAX_CLIENT_BYTES { Err(DecodeError::TooLong) } else { self.decode(message) }
-    }
-
-    fn failed(self, source: impl std::error::Error + Send + Sync + 'static) -> EncodeError {
-        EncodeError { codec: self.subprotocol(), source: Box::new(source) }
     }
 }
 

@@ -25,11 +25,6 @@ pub struct Timestamp(pub i64);
 pub struct RevisionId(pub u64);
 
 impl SessionId {
-    /// The session of an `ephemeralOwner`. `None` for 0: the znode is persistent, a container or has a TTL.
-    pub fn from_ephemeral_owner(ephemeral_owner: i64) -> Option<Self> {
-        (ephemeral_owner != 0).then_some(Self(ephemeral_owner))
-    }
-
     /// The last eight hexadecimal digits, which a user types to confirm an action on a session.
     pub fn last8(self) -> String {
         format!("{:08x}", self.0 as u32)

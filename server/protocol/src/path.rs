@@ -3,11 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// An absolute path that ZooKeeper's `PathUtils.validatePath` (3.8) accepts: it starts with `/`, has no empty, `.` or `..`
 /// segment, no trailing `/` except for the root, and no control character.
-#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
+#[serde(transparent)]
 pub struct ZnodePath(Arc<str>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -148,12 +149,6 @@ impl std::str::FromStr for ZnodePath {
 
     fn from_str(text: &str) -> Result<Self, PathError> {
         Self::parse(text)
-    }
-}
-
-impl Serialize for ZnodePath {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.0)
     }
 }
 

@@ -38,7 +38,7 @@ pub struct Stat {
 impl Stat {
     /// The session that owns the znode, if it is ephemeral.
     pub fn owner(&self) -> Option<SessionId> {
-        SessionId::from_ephemeral_owner(self.ephemeral_owner)
+        (self.ephemeral_owner != 0).then_some(SessionId(self.ephemeral_owner))
     }
 
     /// How many children were ever created, which is the number of the next sequential child.
