@@ -91,7 +91,7 @@ impl StreamClient {
     }
 
     pub async fn subscribe_at(&mut self, view: View, at: Option<Timestamp>) -> SubscriptionId {
-        let (id, frame) = self.replica.subscribe_at(CLUSTER, view, at);
+        let (id, frame) = self.replica.subscribe(CLUSTER, view, at);
         self.send(&frame).await;
         id
     }

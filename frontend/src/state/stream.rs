@@ -110,7 +110,7 @@ impl Stream {
     /// `at` is a moment in the past.
     pub(crate) fn subscribe(self, cluster: &str, view: View, at: Option<Timestamp>) -> SubscriptionId {
         self.inner.with_value(|inner| {
-            let (id, frame) = inner.replica.borrow_mut().subscribe_at(cluster, view, at);
+            let (id, frame) = inner.replica.borrow_mut().subscribe(cluster, view, at);
             inner.subscriptions.borrow_mut().insert(id, SubscriptionSignals::default());
             inner.send(&frame);
             id

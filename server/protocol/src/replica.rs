@@ -35,13 +35,9 @@ pub enum FrameOutcome {
 }
 
 impl Replica {
-    /// Starts a subscription. Send the frame if there is a connection. After a reconnect use [`Replica::subscribe_frames`].
-    pub fn subscribe(&mut self, cluster: &str, view: View) -> (SubscriptionId, ClientFrame) {
-        self.subscribe_at(cluster, view, None)
-    }
-
-    /// The same for a moment in the past, if there is one.
-    pub fn subscribe_at(
+    /// Starts a subscription to the present, or to the past moment `at`. Send the frame if there is a connection. After a
+    /// reconnect use [`Replica::subscribe_frames`].
+    pub fn subscribe(
         &mut self,
         cluster: &str,
         view: View,
@@ -141,7 +137,7 @@ mod tests {
     fn missed_delta_resubscribes() {
         let mut replica = Replica::default();
         let view = View::Locks { query: String::new(), sort: LockSort::Path, limit: 10 };
-        let (id, subscribe) = replica.subscribe("demo", view);
+        let (id, subscribe) = replica.subscribe("demo", view, None);
         let at = RevisionId;
         assert_eq!(
             replica.receive(ServerFrame::Snapshot { id, revision: at(4), content: list(1) }),

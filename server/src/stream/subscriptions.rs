@@ -339,7 +339,7 @@ mod tests {
     fn slow_browser_gets_one_larger_delta() {
         let source = CountingSource::new();
         let (mut subscriptions, mut replica) = (Subscriptions::new(4), Replica::default());
-        let (id, subscribe) = replica.subscribe("demo", View::Overview);
+        let (id, subscribe) = replica.subscribe("demo", View::Overview, None);
         send(&mut subscriptions, &subscribe, &source).unwrap();
         deliver(subscriptions.updates(&source), &mut replica);
         for total in 1..=100 {
@@ -359,7 +359,7 @@ mod tests {
         let source = CountingSource::new();
         let mut browsers: Vec<_> = (0..3).map(|_| (Subscriptions::new(4), Replica::default())).collect();
         for (subscriptions, replica) in &mut browsers {
-            let (_, subscribe) = replica.subscribe("demo", View::Overview);
+            let (_, subscribe) = replica.subscribe("demo", View::Overview, None);
             send(subscriptions, &subscribe, &source).unwrap();
             deliver(subscriptions.updates(&source), replica);
         }
@@ -398,7 +398,7 @@ mod tests {
         let source = CountingSource::new();
         let (mut subscriptions, mut replica) = (Subscriptions::new(4), Replica::default());
         let at = Timestamp(7_000);
-        let (id, subscribe) = replica.subscribe_at("demo", View::Waits, Some(at));
+        let (id, subscribe) = replica.subscribe("demo", View::Waits, Some(at));
         send(&mut subscriptions, &subscribe, &source).unwrap();
         assert!(subscriptions.updates(&source).is_empty());
         let expected = PastView { id, cluster: "demo".to_owned(), view: View::Waits, at };
@@ -406,7 +406,7 @@ mod tests {
         assert_eq!(subscriptions.take_past_views(), []);
         subscriptions.repeat_past_views();
         assert_eq!(subscriptions.take_past_views().len(), 1);
-        let (_, journal) = replica.subscribe_at("demo", View::Journal { path: None, limit: 1 }, Some(at));
+        let (_, journal) = replica.subscribe("demo", View::Journal { path: None, limit: 1 }, Some(at));
         assert!(send(&mut subscriptions, &journal, &source).is_err());
     }
 

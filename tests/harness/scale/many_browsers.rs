@@ -189,7 +189,7 @@ async fn collect_frames(
         return (shown.clone(), last);
     }
     let mut replica = Replica::default();
-    let (id, _) = replica.subscribe(CLUSTER, view());
+    let (id, _) = replica.subscribe(CLUSTER, view(), None);
     for frame in received_frames {
         let frame: ServerFrame = Codec::Postcard.decode(&Message::Binary(frame.to_vec())).expect("a frame");
         let received = replica.receive(frame);
