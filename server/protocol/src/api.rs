@@ -404,7 +404,6 @@ impl std::fmt::Debug for StepUpRequest {
 }
 
 impl LockBody {
-    /// The lock at a time.
     pub fn at(mut lock: Lock, now: Timestamp) -> Self {
         for members in [&mut lock.holders, &mut lock.waiters] {
             *members = std::mem::take(members).into_iter().map(|member| member.with_age(now)).collect();
@@ -421,14 +420,12 @@ impl LockBody {
 }
 
 impl QueueBody {
-    /// The queue at a time.
     pub fn at(queue: Queue, now: Timestamp) -> Self {
         Self { oldest_ms: queue.oldest.map(|oldest| oldest.millis_until(now)), queue, because: None }
     }
 }
 
 impl ClientSessionBody {
-    /// The session at a time.
     pub fn at(session: Session, now: Timestamp) -> Self {
         Self {
             session: session.session,

@@ -69,7 +69,6 @@ impl SignInError {
         }
     }
 
-    /// The error with this name in the URL.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|error| error.name() == name)
     }

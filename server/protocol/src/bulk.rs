@@ -15,7 +15,6 @@ use crate::{AclEntry, Action, PlanMessage, RefusalCode, Target, Timestamp, Znode
 pub struct BulkRequest {
     /// The action on each item.
     pub action: BulkAction,
-    /// The items.
     pub select: Selection,
 }
 
@@ -101,7 +100,6 @@ pub struct QueueFilter {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedTree {
-    /// The znode.
     pub tree: Target,
 }
 

@@ -37,7 +37,6 @@ pub struct ClusterInfo {
 pub struct Environment {
     /// A label such as `production`.
     pub label: Option<String>,
-    /// The colour of the label.
     pub colour: Colour,
     /// In production, even administrators must give a reason and type a confirmation.
     pub production: bool,

@@ -191,7 +191,6 @@ pub trait Row: Clone + PartialEq {
 }
 
 impl<T: Row> RowChanges<T> {
-    /// The changes from `before` to `after`.
     pub fn between(before: &[T], after: &[T]) -> Self {
         let old: HashMap<Cow<'_, str>, &T> = before.iter().map(|row| (row.key(), row)).collect();
         let kept: HashSet<Cow<'_, str>> = after.iter().map(Row::key).collect();

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{SessionId, ZnodePath};
 
-/// One problem.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Finding {
@@ -39,12 +38,10 @@ pub struct FindingCount {
     pub code: String,
     /// The highest severity among them.
     pub severity: Severity,
-    /// The number of findings.
     pub count: u32,
 }
 
 impl Finding {
-    /// Creates a finding. `members` are the evidence.
     pub fn new(
         code: &str,
         severity: Severity,

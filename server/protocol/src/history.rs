@@ -102,7 +102,6 @@ pub enum ContenderEnd {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockDurations {
-    /// The number of acquisitions.
     pub acquisitions: u64,
     /// From acquisition to end.
     pub held: Option<Percentiles>,

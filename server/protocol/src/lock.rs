@@ -42,7 +42,6 @@ pub struct Lock {
     pub waiting_since: Option<Timestamp>,
     /// Why the console never acts on it, as a sentence: it is part of a system that would be harmed.
     pub hands_off: Option<String>,
-    /// Its problems.
     pub findings: Vec<Finding>,
 }
 

@@ -98,7 +98,6 @@ impl ZnodePath {
         self.0.split('/').filter(|segment| !segment.is_empty())
     }
 
-    /// The number of segments.
     pub fn depth(&self) -> usize {
         self.segments().count()
     }

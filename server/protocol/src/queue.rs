@@ -33,7 +33,6 @@ pub struct Queue {
     pub trend: Vec<u32>,
     /// Why the console never acts on it, as a sentence.
     pub hands_off: Option<String>,
-    /// Its problems.
     pub findings: Vec<Finding>,
 }
 

@@ -45,7 +45,6 @@ pub struct SearchMatch {
 pub struct Excerpt {
     /// The text before the match.
     pub before: String,
-    /// The match.
     pub matched: String,
     /// The text after the match.
     pub after: String,

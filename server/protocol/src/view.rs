@@ -29,7 +29,6 @@ pub enum View {
     },
     /// One lock with its members.
     Lock {
-        /// The path of the lock.
         path: ZnodePath,
     },
     Queues {
@@ -41,7 +40,6 @@ pub enum View {
     },
     /// One queue with a range of its items.
     Queue {
-        /// The path of the queue.
         path: ZnodePath,
         /// The index of the first item.
         start: u32,
@@ -60,7 +58,6 @@ pub enum View {
     Session {
         session: SessionId,
     },
-    /// The wait graph.
     Waits,
     /// The findings, the worst first.
     Findings {
@@ -162,13 +159,11 @@ pub enum Content {
 /// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Overview {
-    /// The number of locks.
     pub locks: u32,
     /// The number of locks with waiting clients.
     pub contended: u32,
     /// The number of contenders that wait for a lock.
     pub blocked: u32,
-    /// The number of queues.
     pub queues: u32,
     /// The number of items in all queues.
     pub items: u64,

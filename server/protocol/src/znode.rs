@@ -62,7 +62,6 @@ pub enum ChildSort {
     Descendants,
 }
 
-/// One znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Node {

@@ -12,7 +12,6 @@ use crate::{Bytes, Timestamp, ZnodePath};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Requeue {
-    /// The item.
     #[serde(flatten)]
     pub target: Target,
     /// The new position.
@@ -52,7 +51,6 @@ pub enum Due {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct GiveBack {
-    /// The item.
     #[serde(flatten)]
     pub target: Target,
     /// The new position.
@@ -80,7 +78,6 @@ pub enum ReturnPosition {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeadLetter {
-    /// The item.
     #[serde(flatten)]
     pub target: Target,
     /// The directory of the dead letters. By default the one in the configuration, or else the path of the queue with
@@ -150,7 +147,6 @@ impl Batch {
 }
 
 impl Due {
-    /// The time. `None` for `Now`.
     pub fn time(self) -> Option<Timestamp> {
         match self {
             Self::Now => None,

@@ -101,7 +101,6 @@ pub enum Step {
     /// Create a persistent directory without data, if it does not exist.
     #[serde(rename = "directory")]
     CreateDirectory {
-        /// The directory.
         path: ZnodePath,
         /// The znode whose ACL it gets.
         acl_of: ZnodePath,
@@ -143,7 +142,6 @@ pub enum Step {
         path: ZnodePath,
         /// The expected ACL version.
         acl_version: i32,
-        /// The new ACL.
         acl: Vec<AclEntry>,
     },
     /// Restore a deleted znode, with its data and its ACL.

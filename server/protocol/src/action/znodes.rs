@@ -52,7 +52,6 @@ pub struct SetData {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetAcl {
-    /// The znode.
     #[serde(flatten)]
     pub target: Target,
     /// The version of the ACL that the operator has seen.
