@@ -81,7 +81,7 @@ pub struct Target {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// It was executed.
+    /// The action was executed.
     Done,
     /// Nothing was changed.
     Refused,
@@ -98,7 +98,7 @@ pub struct ExecutionResult {
     pub refusal: Option<Refusal>,
     /// The revision in which the mirror shows the outcome, or the newest one if that takes too long.
     pub revision: RevisionId,
-    /// The entry of the audit log.
+    /// The id of the action in the audit log.
     pub audit_id: String,
     /// The znode that was created, if any.
     pub created: Option<ZnodePath>,

@@ -69,7 +69,7 @@ pub struct ChildrenBody {
     pub sort: ChildSort,
 }
 
-/// A lock with durations, for readers without a clock.
+/// A lock with its hold and wait times, by the server's clock.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockBody {
@@ -112,9 +112,9 @@ pub struct ClientSessionBody {
     /// Client details from the servers.
     #[serde(flatten)]
     pub client_info: ClientInfo,
-    /// In how many milliseconds it expires unless its client sends something before.
+    /// The milliseconds until it expires if its client stays silent.
     pub expires_in_ms: Option<u64>,
-    /// The name under which it contends, if its library stores one.
+    /// The client's name, if its library stores one.
     pub identity: Option<String>,
     /// The locks that it holds.
     pub holds: Vec<ZnodePath>,
@@ -200,7 +200,7 @@ pub struct PlanWithRequirements<P> {
 }
 
 impl PlanBody {
-    /// The text to type, if anything.
+    /// The confirmation that the user must type, if one is required.
     pub fn confirmation(&self) -> Option<&Confirmation> {
         (self.plan.always_needs_confirmation() || self.requirements.typed).then_some(&self.plan.confirm)
     }
@@ -362,7 +362,7 @@ pub struct UserBody {
     pub approver: bool,
     /// How long ago the user last entered the password, in milliseconds.
     pub proved_ms: Option<u64>,
-    /// Whether the server executes no actions.
+    /// Whether the server is in read-only mode.
     pub read_only: bool,
     /// The author and reason of a freeze, as a sentence.
     pub frozen: Option<String>,
@@ -387,7 +387,7 @@ pub struct SignInSession {
     pub age_ms: u64,
     /// How long ago it was last used, in milliseconds.
     pub unused_ms: u64,
-    /// In how many milliseconds it ends if it is not used before.
+    /// The milliseconds until it expires if it stays unused.
     pub left_ms: u64,
 }
 
@@ -441,7 +441,7 @@ impl ClientSessionBody {
 }
 
 impl ClientSessionDetail {
-    /// The session at a time. `None` if it is unknown.
+    /// `None` if the session is unknown.
     pub fn at(detail: SessionDetail, now: Timestamp) -> Option<Self> {
         Some(Self {
             session: ClientSessionBody::at(*detail.session?, now),

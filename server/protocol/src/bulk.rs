@@ -185,7 +185,7 @@ pub enum BulkState {
     Running,
     /// It will stop after the current transaction.
     Stopping,
-    /// A user stopped it, or the server ended.
+    /// A user stopped it, or the server shut down.
     Stopped,
     /// It stopped because too many items failed.
     Broken,
@@ -210,7 +210,7 @@ pub struct BulkResult {
     pub audit_id: Option<String>,
 }
 
-/// The result for one item.
+/// Whether the action on an item succeeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]

@@ -47,7 +47,7 @@ pub enum Delta {
     Sessions {
         total: u32,
         rows: RowChanges<Session>,
-        /// How each server was asked for its sessions.
+        /// The source of the session details of each server.
         sources: Vec<SessionSource>,
     },
     /// Changes in a list of children.

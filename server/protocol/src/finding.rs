@@ -25,7 +25,7 @@ pub struct Finding {
 pub enum FindingSubject {
     Lock(ZnodePath),
     Queue(ZnodePath),
-    /// The path of a directory that is neither.
+    /// A directory that is neither a lock nor a queue.
     Directory(ZnodePath),
     /// Sessions that wait for each other.
     Sessions(Vec<SessionId>),
@@ -54,7 +54,7 @@ impl Finding {
 }
 
 impl FindingSubject {
-    /// The path, if it is about one.
+    /// `None` for sessions.
     pub fn path(&self) -> Option<&ZnodePath> {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Directory(path) => Some(path),
@@ -81,9 +81,9 @@ impl fmt::Display for FindingSubject {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Worth knowing.
+    /// No action is needed.
     Info,
-    /// Worth looking at.
+    /// An operator should check it.
     Warn,
     /// A client waits for ever, or work is lost.
     Critical,

@@ -44,7 +44,7 @@ pub enum ServerFrame {
         at: Timestamp,
         /// The names of the clusters, in the order of the configuration.
         clusters: Vec<String>,
-        /// Whether the server executes no actions.
+        /// Whether the server is in read-only mode.
         read_only: bool,
     },
     /// The whole content of a view.

@@ -55,7 +55,7 @@ pub struct LockTimeline {
     pub gaps: Vec<RecordingGap>,
     /// Durations in the range.
     pub durations: LockDurations,
-    /// The duration from which a wait is a problem, from the configuration.
+    /// The configured threshold for a long wait.
     #[serde(default)]
     pub long_wait_ms: Option<u64>,
 }
@@ -190,7 +190,7 @@ pub struct Incident {
     pub sessions: Vec<SessionId>,
     /// Related actions of operators, the oldest first.
     pub actions: Vec<Event>,
-    /// Until when it causes no alert.
+    /// Its alerts are muted until this time.
     pub muted_until: Option<Timestamp>,
 }
 
@@ -200,7 +200,7 @@ pub struct IncidentPage {
     /// The number of open incidents.
     pub open: u32,
     pub items: Vec<Incident>,
-    /// `before` of the next page.
+    /// The value of `before` for the next page.
     pub next: Option<u64>,
 }
 

@@ -40,7 +40,7 @@ pub struct Lock {
     pub held_seen: bool,
     /// When the first waiter queued.
     pub waiting_since: Option<Timestamp>,
-    /// Why the console never acts on it, as a sentence: it is part of a system that would be harmed.
+    /// Why actions on it are disabled, as a sentence. For example, it belongs to a system that a release would harm.
     pub hands_off: Option<String>,
     pub findings: Vec<Finding>,
 }
@@ -60,9 +60,9 @@ pub enum LockKind {
     Election,
     /// One holder until a certain time.
     Lease,
-    /// All wait until it opens, then all hold.
+    /// Participants wait until it opens, and then count as holders.
     Barrier,
-    /// Members that are present, with nothing to hold.
+    /// Group membership, without holders.
     Group,
 }
 
@@ -123,13 +123,13 @@ impl From<&Member> for Target {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockMode {
-    /// Alone.
+    /// As the only holder.
     #[default]
     Exclusive,
-    /// To write, alone among readers and writers. It sorts before a reader with the same number, which Curator creates for a
+    /// As the writer of a read/write lock. It sorts before a reader with the same number, which Curator creates for a
     /// downgrade.
     Write,
-    /// To read, with other readers.
+    /// As a reader of a read/write lock.
     Read,
     /// One of the leases of a semaphore.
     Lease,
@@ -147,7 +147,7 @@ pub enum MemberState {
     Waiting,
     /// Next to hold a Curator semaphore: its lease exists, but waits for a free slot.
     Pending,
-    /// A member of a group, which has nothing to hold.
+    /// Neither holds nor waits, like a member of a group.
     Present,
 }
 

@@ -69,7 +69,7 @@ impl PathPattern {
         self.accepts(path.segments().fold(self.start(), |progress, name| self.covering_step(progress, name)))
     }
 
-    /// Whether the pattern covers a path or one above it.
+    /// Whether the pattern covers the path or one of its ancestors.
     pub fn covers_tree_of(&self, path: &ZnodePath) -> bool {
         let mut progress = self.start();
         self.accepts(progress)
@@ -89,7 +89,7 @@ impl PathPattern {
         self.step_if(progress, |glob| glob_matches(glob, name))
     }
 
-    /// Like [`Self::step`] for [`Self::covers`]: a queue and its dead letters make the same progress.
+    /// Like [`Self::step`], but a dead-letter directory also matches as the name of its queue.
     pub fn covering_step(&self, progress: PatternProgress, name: &str) -> PatternProgress {
         let queues = || {
             std::iter::successors(Some(name), |name: &&str| {
@@ -99,7 +99,7 @@ impl PathPattern {
         self.step_if(progress, |glob| queues().any(|name| glob_matches(glob, name)))
     }
 
-    /// Whether the path that made this progress matches.
+    /// Whether the segments so far match the whole pattern.
     pub fn accepts(&self, progress: PatternProgress) -> bool {
         progress.0 & (1 << self.segments.len()) != 0
     }

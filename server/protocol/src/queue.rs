@@ -31,7 +31,7 @@ pub struct Queue {
     pub consumers: Option<u32>,
     /// The last 60 depths, one for every five seconds, the newest last.
     pub trend: Vec<u32>,
-    /// Why the console never acts on it, as a sentence.
+    /// Why actions on it are disabled, as a sentence.
     pub hands_off: Option<String>,
     pub findings: Vec<Finding>,
 }
@@ -64,7 +64,7 @@ pub struct Item {
     pub path: ZnodePath,
     /// The name of its znode.
     pub name: String,
-    /// A text that sorts like the items, byte by byte.
+    /// A sort key: comparing it byte by byte gives the order of the queue.
     pub rank: String,
     /// Its sequence number, if the recipe has any.
     pub sequence: Option<i32>,
@@ -108,7 +108,7 @@ pub struct DeadLetterOrigin {
     pub queue: ZnodePath,
     /// The former path of the item.
     pub origin: ZnodePath,
-    /// The path of a new item like it, to which ZooKeeper appends the number.
+    /// The path for replaying the item, to which ZooKeeper appends the sequence number.
     pub prefix: ZnodePath,
     /// The transaction that created the item.
     pub czxid: Zxid,

@@ -104,7 +104,7 @@ pub struct TrialMatch {
     pub waiting: u32,
     /// The recipe that is recognised without the declaration.
     pub today: Option<RecipeNames>,
-    /// Why the console never acts on it without the declaration, as a sentence.
+    /// Why actions on it are disabled without the declaration, as a sentence.
     pub hands_off: Option<String>,
 }
 

@@ -7,7 +7,7 @@ use crate::{RefusalCode, Target, Timestamp, ZnodePath};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HolderRemedies {
-    /// The path of its znode.
+    /// The path of the holder's znode.
     pub path: ZnodePath,
     /// The gentlest first: ask it to release, stop its client, release by force.
     #[serde(rename = "rungs")]

@@ -12,7 +12,7 @@ pub struct SearchPage {
     pub items: Vec<SearchMatch>,
     /// How many znodes were searched for this page, including those that a `path:` excludes.
     pub searched: u64,
-    /// How many of them may match in their data beyond the first 4,096 bytes, which was not searched.
+    /// How many of them could still match, because only the first 4,096 bytes of their data were searched.
     pub truncated: u64,
     /// How many znodes were read from ZooKeeper to search all their data.
     pub read: u64,

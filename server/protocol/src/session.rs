@@ -13,7 +13,7 @@ pub struct Session {
     /// Client details from the servers.
     #[serde(rename = "peer")]
     pub client_info: ClientInfo,
-    /// The name under which it contends, if its library stores one.
+    /// The client's name, if its library stores one.
     pub identity: Option<String>,
     /// The first 100 locks that it holds.
     pub holds: Vec<ZnodePath>,
@@ -37,8 +37,7 @@ pub struct ClientInfo {
     pub server: Option<String>,
     /// The negotiated timeout in milliseconds.
     pub timeout_ms: Option<u32>,
-    /// When the session expires unless its client sends something before, by the console's clock, with an error of up to one tick
-    /// of the server (2 s by default).
+    /// When the session expires if its client stays silent, by the console's clock. Accurate to one server tick (2 s by default).
     pub expires: Option<Timestamp>,
     /// Whether it is connected to a server. `Some(false)` only if every server answered.
     pub connected: Option<bool>,
@@ -46,13 +45,13 @@ pub struct ClientInfo {
     pub last_operation: Option<String>,
 }
 
-/// How one server was asked for its sessions.
+/// The source of the session details of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SessionSource {
     /// The server, as `HOST:PORT` of the connect string.
     pub server: String,
-    /// How it answered.
+    /// The interface through which it answered.
     pub by: SourceKind,
     /// Names the missing details and the setting that enables them.
     pub problem: Option<String>,

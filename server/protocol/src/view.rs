@@ -151,7 +151,7 @@ pub enum Content {
     Session(SessionDetail),
     Waits(WaitGraph),
     Findings(FindingList),
-    /// Of [`View::Node`]. `None` if the znode does not exist.
+    /// `None` if the znode does not exist.
     Node(Option<Box<Node>>),
     Journal(Journal),
 }
@@ -186,7 +186,7 @@ pub struct Deadlock {
     pub since: crate::Timestamp,
     /// The cycle: each session holds the lock for which the previous one waits.
     pub members: Vec<DeadlockMember>,
-    /// Whether it has existed for a second. A newer one may have ended already, because the mirror is slightly late.
+    /// Whether it has lasted a second. A newer one may have ended already, because the mirror lags slightly.
     pub confirmed: bool,
     /// The holder to release. `None` if the console may release none of them.
     pub victim: Option<Victim>,
@@ -212,7 +212,7 @@ pub struct Victim {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeadlockMember {
     pub session: SessionId,
-    /// The name under which it contends, if its library stores one.
+    /// The client's name, if its library stores one.
     pub identity: Option<String>,
     /// The lock that it holds.
     pub holds: ZnodePath,
@@ -293,7 +293,7 @@ pub struct SessionList {
     pub total: u32,
     /// The first ones.
     pub rows: Vec<Session>,
-    /// How each server was asked for its sessions. Empty before any was asked.
+    /// The source of the session details of each server. Empty before the first poll.
     pub sources: Vec<SessionSource>,
 }
 
@@ -303,13 +303,13 @@ pub struct SessionList {
 pub struct SessionDetail<S = Option<Box<Session>>> {
     /// The session. `None` if it owns no ephemeral znode and no server knows it.
     pub session: S,
-    /// The first 200 contenders with which it holds locks.
+    /// Its first 200 contenders that hold a lock.
     pub holds: Vec<LockMembership>,
-    /// The first 200 contenders with which it waits.
+    /// Its first 200 contenders that wait for a lock.
     pub waits: Vec<LockMembership>,
     /// The first 200 ephemeral znodes that it owns.
     pub ephemerals: Vec<ZnodePath>,
-    /// How each server was asked for its sessions.
+    /// The source of the session details of each server.
     pub sources: Vec<SessionSource>,
 }
 
@@ -343,7 +343,7 @@ pub struct WaitGraph {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitNode {
     pub session: SessionId,
-    /// The name under which it contends, if its library stores one.
+    /// The client's name, if its library stores one.
     pub identity: Option<String>,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
@@ -353,7 +353,7 @@ pub struct WaitNode {
     pub waits: Vec<ZnodePath>,
     /// The number of contenders that wait for it, directly or through other sessions.
     pub behind: u32,
-    /// Whether it waits for nobody while others wait for it.
+    /// Whether it is a root blocker: others wait for it, but it does not wait.
     pub root: bool,
     /// Whether it is part of a deadlock.
     pub deadlocked: bool,
@@ -367,7 +367,7 @@ pub struct WaitEdge {
     pub blocker: SessionId,
     pub lock: ZnodePath,
     pub since: crate::Timestamp,
-    /// Whether the blocker holds the lock. If not, it waits before the waiter.
+    /// Whether the blocker holds the lock. If not, it is ahead of the waiter in the queue.
     pub held: bool,
     /// Whether a release by any one blocker unblocks the waiter, as in a semaphore.
     pub any: bool,

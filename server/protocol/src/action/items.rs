@@ -40,7 +40,7 @@ pub enum QueueEnd {
 /// When an item may be taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Due {
-    /// At once (`now`). A plan replaces it by the time at which it was created.
+    /// At once (`now`). The planner replaces it with the current time.
     Now,
     /// From this time on.
     At(Timestamp),
@@ -80,8 +80,7 @@ pub enum ReturnPosition {
 pub struct DeadLetter {
     #[serde(flatten)]
     pub target: Target,
-    /// The directory of the dead letters. By default the one in the configuration, or else the path of the queue with
-    /// `-dead-letter` at its end.
+    /// The dead-letter directory. Defaults to the configured one, or else to `QUEUE-dead-letter`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<ZnodePath>,
 }

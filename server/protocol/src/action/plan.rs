@@ -27,7 +27,7 @@ pub struct Plan {
     pub effects: Vec<PlanMessage>,
     /// The text that the operator types to confirm.
     pub confirm: Confirmation,
-    /// The znodes that must exist. Each is read again right before the execution. The requested one is the first.
+    /// The znodes that must exist, starting with the target. Each is read again right before the execution.
     pub identities: Vec<ExpectedZnode>,
     /// Requested znodes that the plan skips.
     #[serde(default)]
@@ -45,7 +45,7 @@ pub struct ExcludedZnode {
     pub detail: String,
 }
 
-/// One operation.
+/// One ZooKeeper operation of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "op", rename_all = "snake_case")]
@@ -114,7 +114,7 @@ pub enum Step {
         of: ZnodePath,
         /// The queue of the item.
         queue: ZnodePath,
-        /// The path of a new item like it, to which ZooKeeper appends the number.
+        /// The path for replaying the item, to which ZooKeeper appends the sequence number.
         prefix: ZnodePath,
     },
     /// Create a znode.

@@ -70,7 +70,7 @@ pub enum RefusalCode {
     NoAuth,
     /// The mirror may be out of date.
     NotLive,
-    /// The server executes no actions.
+    /// The server is in read-only mode.
     ReadOnly,
     /// The znode has changed: it has another czxid, owner or version.
     Changed,
@@ -102,7 +102,7 @@ pub enum RefusalCode {
     DataTooLarge,
     /// Too many subscriptions or connections.
     TooMany,
-    /// It is being executed. Repeat the request with the same key for the outcome.
+    /// The action is still running. Repeat the request with the same key for the outcome.
     Running,
     /// ZooKeeper cannot be reached.
     Unreachable,
