@@ -1,7 +1,11 @@
 //! Properties of the protocol: deltas reproduce contents, frames survive both codecs, and no bytes panic a decoder.
 
+use proptest::collection::vec;
+use proptest::option;
 use proptest::prelude::*;
+use proptest::sample::select;
 use zooscope_protocol::codec::{Codec, Message};
+use zooscope_protocol::delta::Row;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::remedy::{HolderRemedies, Remedy, RemedyKind};
@@ -31,13 +35,13 @@ fn stat() -> impl Strategy<Value = Stat> {
 prop_compose! {
     fn member()(
         path in path(),
-        mode in prop_oneof![Just(LockMode::Exclusive), Just(LockMode::Write), Just(LockMode::Read), Just(LockMode::Lease)],
-        session in proptest::option::of(any::<i64>().prop_map(SessionId)),
-        identity in proptest::option::of(".{0,4}"),
-        sequence in proptest::option::of(any::<i32>()),
+        mode in select(&[LockMode::Exclusive, LockMode::Write, LockMode::Read, LockMode::Lease]),
+        session in option::of(any::<i64>().prop_map(SessionId)),
+        identity in option::of(".{0,4}"),
+        sequence in option::of(any::<i32>()),
         created in time(),
         czxid in 0..5_i64,
-        waits_for in proptest::option::of(path()),
+        waits_for in option::of(path()),
         waiting in any::<bool>(),
     ) -> Member {
         Member {
@@ -59,13 +63,13 @@ prop_compose! {
 prop_compose! {
     fn lock()(
         path in path(),
-        kind in prop_oneof![Just(LockKind::Mutex), Just(LockKind::Semaphore), Just(LockKind::Election)],
-        recipe in proptest::collection::vec("[a-z]{1,4}", 1..3),
-        capacity in proptest::option::of(0..9_u32),
-        holders in proptest::collection::vec(member(), 0..3),
+        kind in select(&[LockKind::Mutex, LockKind::Semaphore, LockKind::Election]),
+        recipe in vec("[a-z]{1,4}", 1..3),
+        capacity in option::of(0..9_u32),
+        holders in vec(member(), 0..3),
         blocked in 0..4_u32,
-        held_since in proptest::option::of(time()),
-        waiting_since in proptest::option::of(time()),
+        held_since in option::of(time()),
+        waiting_since in option::of(time()),
         held_seen in any::<bool>(),
     ) -> Lock {
         Lock {
@@ -87,7 +91,7 @@ prop_compose! {
 }
 
 prop_compose! {
-    fn remedy()(path in path(), offered in any::<bool>(), expires in proptest::option::of(time())) -> Remedy {
+    fn remedy()(path in path(), offered in any::<bool>(), expires in option::of(time())) -> Remedy {
         let target = Target { path, czxid: Zxid(1), version: 0, session: Some(SessionId(7)) };
         let remedy = Remedy::offered(RemedyKind::Release, "because", Some(target));
         if offered { remedy } else { Remedy { expires, ..Remedy::refused(RemedyKind::Stop, "not", RefusalCode::NotAllowed) } }
@@ -95,15 +99,15 @@ prop_compose! {
 }
 
 prop_compose! {
-    fn holder_remedies()(path in path(), remedies in proptest::collection::vec(remedy(), 0..3)) -> HolderRemedies {
+    fn holder_remedies()(path in path(), remedies in vec(remedy(), 0..3)) -> HolderRemedies {
         HolderRemedies { path, remedies }
     }
 }
 
 prop_compose! {
-    fn session()(behind in 0..3_u32, waits in proptest::collection::vec(path(), 0..2), since in time(), client in proptest::option::of("[a-z]{1,3}")) -> Session {
+    fn session()(id in 0..6_i64, behind in 0..3_u32, waits in vec(path(), 0..2), since in time(), client in option::of("[a-z]{1,3}")) -> Session {
         Session {
-            session: SessionId(0),
+            session: SessionId(id),
             client_info: ClientInfo { client, ..ClientInfo::default() },
             identity: None,
             holds: Vec::new(),
@@ -116,7 +120,7 @@ prop_compose! {
 }
 
 prop_compose! {
-    fn queue()(path in path(), depth in 0..4_u32, oldest in proptest::option::of(time()), rate in proptest::option::of(0..3_u8)) -> Queue {
+    fn queue()(path in path(), depth in 0..4_u32, oldest in option::of(time()), rate in option::of(0..3_u8)) -> Queue {
         Queue {
             path,
             recipe: RecipeNames::one("kazoo.Queue"),
@@ -130,7 +134,7 @@ prop_compose! {
 }
 
 prop_compose! {
-    fn item()(path in path(), rank in "[a-c]{1,2}", size in 0..3_u32, taken in proptest::option::of(any::<i64>())) -> Item {
+    fn item()(path in path(), rank in "[a-c]{1,2}", size in 0..3_u32, taken in option::of(any::<i64>())) -> Item {
         Item {
             name: path.name().to_owned(),
             path,
@@ -164,89 +168,89 @@ prop_compose! {
 }
 
 /// Rows as a server sends them: each key once, in their order.
-fn rows<T: Clone + std::fmt::Debug>(
+fn rows<T: Row + std::fmt::Debug>(
     row: impl Strategy<Value = T>,
-    key: impl Fn(&T) -> String + Clone,
     order: impl Fn(&T, &T) -> std::cmp::Ordering + Clone,
 ) -> impl Strategy<Value = Vec<T>> {
-    proptest::collection::vec(row, 0..12).prop_map(move |mut rows| {
+    vec(row, 0..12).prop_map(move |mut rows| {
         let mut seen = std::collections::HashSet::new();
-        rows.retain(|row| seen.insert(key(row)));
+        rows.retain(|row| seen.insert(row.key().into_owned()));
         rows.sort_by(order.clone());
         rows
     })
 }
 
-fn members() -> impl Strategy<Value = Vec<Member>> {
-    rows(member(), |member| member.name.clone(), Member::order)
+fn lock_list() -> impl Strategy<Value = LockList> {
+    select(&[LockSort::Blocked, LockSort::Held, LockSort::Waiting, LockSort::Path]).prop_flat_map(|sort| {
+        let rows = rows(lock(), move |a, b| a.order(b, sort));
+        (rows, 0..20_u32).prop_map(move |(rows, total)| LockList { sort, total, rows })
+    })
+}
+
+prop_compose! {
+    fn lock_detail()(
+        lock in option::of(lock().prop_map(Box::new)),
+        holders in rows(member(), Member::order),
+        waiters in rows(member(), Member::order),
+        remedies in rows(holder_remedies(), |a, b| a.path.cmp(&b.path)),
+        cures in vec(remedy(), 0..2),
+    ) -> LockDetail {
+        LockDetail { lock, holders, waiters, because: String::new(), remedies, cures }
+    }
+}
+
+fn queue_list() -> impl Strategy<Value = QueueList> {
+    select(&[QueueSort::Oldest, QueueSort::Depth, QueueSort::Path]).prop_flat_map(|sort| {
+        let rows = rows(queue(), move |a, b| a.order(b, sort));
+        (rows, 0..20_u32).prop_map(move |(rows, total)| QueueList { sort, total, rows })
+    })
+}
+
+fn queue_detail() -> impl Strategy<Value = QueueDetail> {
+    (option::of(queue().prop_map(Box::new)), 0..2_u32, rows(item(), Item::order))
+        .prop_map(|(queue, start, items)| QueueDetail { queue, start, items, because: String::new() })
+}
+
+fn child_list() -> impl Strategy<Value = ChildList> {
+    use ChildSort::{Created, Descendants, Name, Number, Size};
+    select(&[Name, Number, Created, Size, Descendants]).prop_flat_map(|sort| {
+        let rows = rows(child(), move |a, b| a.order(b, sort));
+        let list = move |(stat, readable, total, start, rows)| ChildList {
+            stat,
+            readable,
+            total,
+            sort,
+            start,
+            rows,
+            ..ChildList::default()
+        };
+        (option::of(stat()), any::<bool>(), 0..20_u32, 0..2_u32, rows).prop_map(list)
+    })
+}
+
+fn session_list() -> impl Strategy<Value = SessionList> {
+    (rows(session(), Session::order), 0..20_u32).prop_map(|(rows, total)| SessionList {
+        total,
+        rows,
+        sources: Vec::new(),
+    })
 }
 
 fn content() -> impl Strategy<Value = Content> {
-    let sorts = prop_oneof![
-        Just(LockSort::Blocked),
-        Just(LockSort::Held),
-        Just(LockSort::Waiting),
-        Just(LockSort::Path)
-    ];
-    let locks = sorts.prop_flat_map(|sort| {
-        let rows = rows(lock(), |lock| lock.path.to_string(), move |a, b| a.order(b, sort));
-        (rows, 0..20_u32).prop_map(move |(rows, total)| Content::Locks(LockList { sort, total, rows }))
-    });
-    let one = (
-        proptest::option::of(lock().prop_map(Box::new)),
-        members(),
-        members(),
-        rows(holder_remedies(), |holder| holder.path.to_string(), |a, b| a.path.cmp(&b.path)),
-        proptest::collection::vec(remedy(), 0..2),
-    )
-        .prop_map(|(lock, holders, waiters, remedies, cures)| {
-            let because = String::new();
-            Content::Lock(LockDetail { lock, holders, waiters, because, remedies, cures })
-        });
-    let sorts = prop_oneof![Just(QueueSort::Oldest), Just(QueueSort::Depth), Just(QueueSort::Path)];
-    let queues = sorts.prop_flat_map(|sort| {
-        let rows = rows(queue(), |queue| queue.path.to_string(), move |a, b| a.order(b, sort));
-        (rows, 0..20_u32).prop_map(move |(rows, total)| Content::Queues(QueueList { sort, total, rows }))
-    });
-    let items = rows(item(), |item| item.name.clone(), Item::order);
-    let one_queue = (proptest::option::of(queue().prop_map(Box::new)), 0..2_u32, items).prop_map(
-        |(queue, start, items)| Content::Queue(QueueDetail { queue, start, items, because: String::new() }),
-    );
-    let sorts = prop_oneof![
-        Just(ChildSort::Name),
-        Just(ChildSort::Number),
-        Just(ChildSort::Created),
-        Just(ChildSort::Size),
-        Just(ChildSort::Descendants)
-    ];
-    let children = sorts.prop_flat_map(|sort| {
-        let rows = rows(child(), |child| child.name.clone(), move |a, b| a.order(b, sort));
-        (proptest::option::of(stat()), any::<bool>(), 0..20_u32, 0..2_u32, rows).prop_map(
-            move |(stat, readable, total, start, rows)| {
-                Content::Children(ChildList {
-                    stat,
-                    readable,
-                    total,
-                    sort,
-                    start,
-                    rows,
-                    ..ChildList::default()
-                })
-            },
-        )
-    });
-    let sessions =
-        (proptest::collection::btree_map(0..6_i64, session(), 0..5), 0..20_u32).prop_map(|(rows, total)| {
-            let mut rows: Vec<Session> =
-                rows.into_iter().map(|(id, session)| Session { session: SessionId(id), ..session }).collect();
-            rows.sort_by(Session::order);
-            Content::Sessions(SessionList { total, rows, sources: Vec::new() })
-        });
-    prop_oneof![locks, one, queues, one_queue, children, sessions, journal(), Just(Content::Node(None))]
+    prop_oneof![
+        lock_list().prop_map(Content::Locks),
+        lock_detail().prop_map(Content::Lock),
+        queue_list().prop_map(Content::Queues),
+        queue_detail().prop_map(Content::Queue),
+        child_list().prop_map(Content::Children),
+        session_list().prop_map(Content::Sessions),
+        journal().prop_map(Content::Journal),
+        Just(Content::Node(None)),
+    ]
 }
 
 /// A range of one long journal, like every view of it.
-fn journal() -> impl Strategy<Value = Content> {
+fn journal() -> impl Strategy<Value = Journal> {
     (0..30_u64, 1..12_u32).prop_map(|(newest, limit)| {
         let first = (newest + 1).saturating_sub(u64::from(limit)).max(1);
         let event = |seq| Event {
@@ -258,12 +262,12 @@ fn journal() -> impl Strategy<Value = Content> {
             previous_zxid: None,
             note: None,
         };
-        Content::Journal(Journal { limit, dropped: 0, newest, events: (first..=newest).map(event).collect() })
+        Journal { limit, dropped: 0, newest, events: (first..=newest).map(event).collect() }
     })
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
     fn delta_turns_one_content_into_the_other(a in content(), b in content()) {
@@ -300,7 +304,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_panic_a_decoder(bytes in proptest::collection::vec(any::<u8>(), 0..200), text in ".{0,200}") {
+    fn no_bytes_panic_a_decoder(bytes in vec(any::<u8>(), 0..200), text in ".{0,200}") {
         drop(Codec::Postcard.decode_client::<ClientFrame>(&Message::Binary(bytes.clone())));
         drop(Codec::Postcard.decode::<ServerFrame>(&Message::Binary(bytes)));
         drop(Codec::Json.decode_client::<ClientFrame>(&Message::Text(text)));
