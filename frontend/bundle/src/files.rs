@@ -39,11 +39,11 @@ pub(crate) fn relative_name(directory: &Path, path: &Path) -> Result<String> {
     Ok(segments.map(|segment| segment.as_os_str().to_string_lossy()).collect::<Vec<_>>().join("/"))
 }
 
-pub(crate) fn recreate_directory(directory: &Path) -> Result<()> {
+pub(crate) fn remove_directory(directory: &Path) -> Result<()> {
     if directory.exists() {
         fs::remove_dir_all(directory).with_context(|| format!("cannot remove {}", directory.display()))?;
     }
-    fs::create_dir_all(directory).with_context(|| format!("cannot create {}", directory.display()))
+    Ok(())
 }
 
 /// Hashes everything the site depends on: the compiled program, the assets, the profile and this bundler.

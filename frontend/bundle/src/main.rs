@@ -17,10 +17,9 @@ use anyhow::{Context, Result, bail};
 use crate::assets::Assets;
 
 fn main() -> Result<()> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let release = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+    let release = match std::env::args().skip(1).collect::<Vec<_>>().as_slice() {
         [] => false,
-        ["--release"] => true,
+        [flag] if flag == "--release" => true,
         _ => bail!("usage: cargo bundle [--release]"),
     };
     let started = Instant::now();
@@ -39,12 +38,10 @@ fn main() -> Result<()> {
     let _ = fs::remove_file(&stamp);
 
     let next = workspace.target.join("site.next");
-    files::recreate_directory(&next)?;
+    files::remove_directory(&next)?;
     write_site(&program, &sources, &next, &workspace.target.join("site.bindings"))?;
     let sizes = files::write_compressed_copies(&next, release)?;
-    if site.exists() {
-        fs::remove_dir_all(&site).with_context(|| format!("cannot remove {}", site.display()))?;
-    }
+    files::remove_directory(&site)?;
     fs::rename(&next, &site).with_context(|| format!("cannot move the site to {}", site.display()))?;
     fs::write(&stamp, inputs).with_context(|| format!("cannot write {}", stamp.display()))?;
 

@@ -69,7 +69,7 @@ pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
 
 /// Writes `site.js`, `site_bg.wasm` and the scripts of dependencies (`snippets/`) to a directory.
 pub(crate) fn generate_bindings(program: &Path, directory: &Path) -> Result<()> {
-    files::recreate_directory(directory)?;
+    files::remove_directory(directory)?;
     let mut bindgen = Bindgen::new();
     bindgen.input_path(program).out_name("site").typescript(false);
     bindgen.remove_name_section(true).remove_producers_section(true);
