@@ -3,7 +3,7 @@
 use zooscope_model::views;
 use zooscope_protocol::{Confidence, LockKind};
 
-use crate::support::{at, lock_at, watches, with_report};
+use crate::support::{Watches, at, lock_at, watches, with_report};
 use crate::test_tree::TestTree;
 
 /// Adds a contender for each session, and returns their paths.
@@ -24,10 +24,8 @@ fn unknown_lock_is_found_by_its_watches() {
     assert_eq!(views::lock(&revision, &at("/workers"), 9), None, "it may be a group");
     assert_eq!(revision.lock_candidates(), [at("/workers")]);
 
-    let found = with_report(
-        &revision,
-        watches(&revision, "/workers", 1, &[(&members[0], &[2]), (&members[1], &[3])]),
-    );
+    let in_order: Watches<'_> = &[(&members[0], &[2]), (&members[1], &[3])];
+    let found = with_report(&revision, watches(&revision, "/workers", 1, in_order));
     let lock = lock_at(&found, "/workers");
     assert_eq!((lock.kind, lock.confidence), (LockKind::Mutex, Confidence::Likely));
     assert_eq!((lock.holders[0].path.as_str(), lock.blocked), (members[0].as_str(), 2));
@@ -62,15 +60,8 @@ fn members_without_queue_are_not_a_lock() {
         &[(first, &[2, 3][..]), (second, &[1, 3]), (third, &[1, 2])],
         &[(second, &[1][..]), (third, &[2])],
     ] {
-        assert_eq!(
-            views::lock(
-                &with_report(&revision, watches(&revision, "/workers", 1, watched)),
-                &at("/workers"),
-                9
-            ),
-            None,
-            "{watched:?}"
-        );
+        let now = with_report(&revision, watches(&revision, "/workers", 1, watched));
+        assert_eq!(views::lock(&now, &at("/workers"), 9), None, "{watched:?}");
     }
 }
 

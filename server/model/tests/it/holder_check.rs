@@ -10,8 +10,8 @@ use zooscope_protocol::{Action, RefusalCode, SessionId, Timestamp, ZnodePath};
 
 use crate::remedies::{evict, release, remedy};
 use crate::support::{
-    Watches, at, codes, declaration, declarations, expect_finding, find, findings, target, watches,
-    with_report,
+    Watches, at, codes, declaration, declarations, expect_finding, find, findings, incomplete, target,
+    watches, with_report, with_reports, with_same_reports,
 };
 use crate::test_tree::TestTree;
 
@@ -20,12 +20,6 @@ fn contenders() -> (Revision, [String; 3]) {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1, 2, 3]);
     (zk.revision(), [0, 1, 2].map(|index| zk.nth_child("/l", index)))
-}
-
-/// The revision after two reports of the servers.
-fn with_reports(revision: &Revision, first: Watches<'_>, second: Watches<'_>) -> Revision {
-    let now = with_report(revision, watches(revision, "/l", 2, first));
-    with_report(&now, watches(revision, "/l", 4, second))
 }
 
 /// Plans a release. Returns the code of the refusal, or the codes of the warnings about the holder.
@@ -40,7 +34,7 @@ fn release_is_refused_when_holder_waits() {
     let (now, [first, second, third]) = contenders();
     // In this lock the newest contender holds, and each other one waits for the next.
     let newest_first: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
-    let now = with_reports(&now, newest_first, newest_first);
+    let now = with_same_reports(&now, "/l", newest_first);
     assert_eq!(outcome(&now, &first), Err(RefusalCode::HolderWaits));
     assert_eq!(remedy(&now, &at("/l"), RemedyKind::Release).code, Some(RefusalCode::HolderWaits));
     assert_eq!(evict(&now, 1).unwrap_err().code, RefusalCode::HolderWaits);
@@ -58,7 +52,7 @@ fn leftover_watch_of_holder_is_not_a_wait() {
     let (now, [first, second, _]) = contenders();
     // Another thread of the holder's client waited for the second contender and timed out.
     let watched: Watches<'_> = &[(&first, &[2]), (&second, &[3, 1])];
-    assert_eq!(outcome(&with_reports(&now, watched, watched), &first), Ok(vec![]));
+    assert_eq!(outcome(&with_same_reports(&now, "/l", watched), &first), Ok(vec![]));
 }
 
 #[test]
@@ -67,7 +61,7 @@ fn session_with_several_contenders_is_not_compared() {
     zk.kazoo("/l", &[1, 2, 1]);
     let [first, second] = [0, 1].map(|index| zk.nth_child("/l", index));
     let watched: Watches<'_> = &[(&second, &[1])];
-    assert_eq!(outcome(&with_reports(&zk.revision(), watched, watched), &first), Ok(vec![]));
+    assert_eq!(outcome(&with_same_reports(&zk.revision(), "/l", watched), &first), Ok(vec![]));
 }
 
 #[test]
@@ -75,8 +69,8 @@ fn one_report_does_not_refuse_release() {
     let (now, [first, second, third]) = contenders();
     let in_order: Watches<'_> = &[(&first, &[2]), (&second, &[3])];
     let reversed: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
-    assert_eq!(outcome(&with_reports(&now, reversed, in_order), &first), Ok(vec![]));
-    let pending = with_reports(&now, in_order, reversed);
+    assert_eq!(outcome(&with_reports(&now, "/l", [reversed, in_order]), &first), Ok(vec![]));
+    let pending = with_reports(&now, "/l", [in_order, reversed]);
     assert_eq!(outcome(&pending, &first), Ok(vec!["holder_unchecked".to_owned()]));
     let release = release(&pending, &first).unwrap().action;
     assert_eq!(unchecked_locks(&pending, &release, Timestamp(0)), BTreeSet::from([at("/l")]));
@@ -85,9 +79,7 @@ fn one_report_does_not_refuse_release() {
 #[test]
 fn plan_warns_if_watches_are_not_reported() {
     let (now, [first, ..]) = contenders();
-    let mut silent = watches(&now, "/l", 2, &[]);
-    silent.watches.values_mut().for_each(|watches| watches.complete = false);
-    let now = with_report(&now, silent);
+    let now = with_report(&now, incomplete(watches(&now, "/l", 2, &[])));
     assert_eq!(outcome(&now, &first), Ok(vec!["holder_unchecked".to_owned()]));
     let release = release(&now, &first).unwrap().action;
     assert_eq!(

@@ -13,8 +13,8 @@ use zooscope_protocol::{
 
 use crate::fixture::{Fixture, fixture};
 use crate::support::{
-    after_seconds, assert_contains, at, client_report, codes, first_lock, target, watches, with_report,
-    with_same_reports,
+    after_seconds, assert_contains, at, client_report, codes, first_lock, incomplete, target, watches,
+    with_report, with_same_reports,
 };
 use crate::test_tree::{TestTree, guid, hex};
 
@@ -64,8 +64,7 @@ fn only_listening_holders_are_asked_to_release() {
     assert_eq!((refused.offered, refused.code, refused.target), (false, Some(RefusalCode::NotAllowed), None));
     assert_contains(&refused.why, "does not watch its own znode");
     // Without the reports of all servers after the lock was acquired, the holder may listen.
-    let mut partial = watches(&revision, path.as_str(), 5, &[]);
-    partial.watches.values_mut().for_each(|watches| watches.complete = false);
+    let partial = incomplete(watches(&revision, path.as_str(), 5, &[]));
     assert!(remedy(&with_report(&revision, partial), path, RemedyKind::Revoke).offered);
     let early = watches(&revision, path.as_str(), -100_000, &[]);
     assert!(remedy(&with_report(&revision, early), path, RemedyKind::Revoke).offered);

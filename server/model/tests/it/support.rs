@@ -36,6 +36,12 @@ pub(crate) fn watches(revision: &Revision, lock: &str, seconds: i64, watched: Wa
     SessionReport { at: time, watches: [(at(lock), watches)].into(), ..SessionReport::default() }
 }
 
+/// The same report, if one server has not answered.
+pub(crate) fn incomplete(mut report: SessionReport) -> SessionReport {
+    report.watches.values_mut().for_each(|watches| watches.complete = false);
+    report
+}
+
 /// A report about the client of one session.
 pub(crate) fn client_report(session: i64, client: ClientInfo) -> SessionReport {
     SessionReport { clients: [(SessionId(session), client)].into(), ..SessionReport::default() }
@@ -50,10 +56,14 @@ pub(crate) fn with_report(revision: &Revision, report: SessionReport) -> Revisio
     revision.with_session_report(Arc::new(report), at)
 }
 
-/// The revision after two equal reports, a few seconds apart.
+/// The revision after two reports, a few seconds apart.
+pub(crate) fn with_reports(revision: &Revision, lock: &str, [first, second]: [Watches<'_>; 2]) -> Revision {
+    let now = with_report(revision, watches(revision, lock, 2, first));
+    with_report(&now, watches(revision, lock, 5, second))
+}
+
 pub(crate) fn with_same_reports(revision: &Revision, lock: &str, watched: Watches<'_>) -> Revision {
-    let first = with_report(revision, watches(revision, lock, 2, watched));
-    with_report(&first, watches(revision, lock, 5, watched))
+    with_reports(revision, lock, [watched; 2])
 }
 
 pub(crate) fn live_revision(tree: Tree, at: Timestamp) -> Revision {

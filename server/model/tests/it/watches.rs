@@ -2,20 +2,14 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{Revision, SessionReport};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{SessionId, Severity};
 
 use crate::support::{
-    Watches, assert_contains, at, declaration, declarations, expect_finding, find, findings, lock_at,
-    watches, with_report, with_same_reports,
+    Watches, assert_contains, at, declaration, declarations, expect_finding, find, findings, incomplete,
+    lock_at, watches, with_report, with_reports, with_same_reports,
 };
 use crate::test_tree::{TestTree, guid, hex};
-
-/// The revision after two reports of the servers, a few seconds apart.
-fn with_reports(revision: &Revision, [first, second]: [SessionReport; 2]) -> Revision {
-    with_report(&with_report(revision, first), second)
-}
 
 #[test]
 fn waiter_without_watch_never_wakes() {
@@ -29,14 +23,9 @@ fn waiter_without_watch_never_wakes() {
     let finding = expect_finding(&with_same_reports(&now, "/l", silent), "never_wakes");
     assert_eq!((finding.severity, finding.members), (Severity::Critical, vec![at(&zk.nth_child("/l", 2))]));
 
-    let once = with_reports(&now, [watches(&now, "/l", 2, healthy), watches(&now, "/l", 5, silent)]);
-    assert_eq!(findings(&once), [], "one report is not enough");
-    let partial = [2, 5].map(|seconds| {
-        let mut report = watches(&now, "/l", seconds, silent);
-        report.watches.values_mut().for_each(|watches| watches.complete = false);
-        report
-    });
-    assert_eq!(findings(&with_reports(&now, partial)), [], "a server has not reported");
+    assert_eq!(findings(&with_reports(&now, "/l", [healthy, silent])), [], "one report is not enough");
+    let [first, second] = [2, 5].map(|seconds| incomplete(watches(&now, "/l", seconds, silent)));
+    assert_eq!(findings(&with_report(&with_report(&now, first), second)), [], "a server has not reported");
 }
 
 #[test]
@@ -86,8 +75,7 @@ fn watching_session_without_znode_is_reported() {
     assert!(finding.sentence.contains(&SessionId(9).to_string()));
     assert_eq!(finding.severity, Severity::Info);
     assert_contains(&finding.sentence, "Most likely it stopped waiting after a timeout");
-    let once =
-        with_reports(&now, [watches(&now, "/l", 2, &[(&first, &[2])]), watches(&now, "/l", 5, watched)]);
+    let once = with_reports(&now, "/l", [&[(&first, &[2])], watched]);
     assert_eq!(find(&once, "phantom_waiter"), None);
 }
 
