@@ -388,7 +388,7 @@ proptest! {
         let mut tree = Tree::default();
         let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0)).with_declarations(first, Timestamp(0));
         for (batch, declarations) in steps {
-            batch.iter().for_each(|change| apply(&mut tree, change));
+            apply(&mut tree, &batch);
             revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
             prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, revision.declarations().clone()));
             if let Some(declarations) = declarations {

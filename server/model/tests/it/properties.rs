@@ -177,20 +177,18 @@ pub(crate) fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-pub(crate) fn apply(tree: &mut Tree, change: &Change) {
-    match change {
-        Change::Remove(path) => {
-            tree.remove(path);
+pub(crate) fn apply(tree: &mut Tree, changes: &[Change]) {
+    for change in changes {
+        match change {
+            Change::Put(path, record) => tree.put_with_ancestors(path, record.clone()),
+            Change::Remove(path) => _ = tree.remove(path),
         }
-        Change::Put(path, record) => tree.put_with_ancestors(path, record.clone()),
     }
 }
 
 pub(crate) fn tree_of(changes: &[Change]) -> Tree {
     let mut tree = Tree::default();
-    for change in changes {
-        apply(&mut tree, change);
-    }
+    apply(&mut tree, changes);
     tree
 }
 
@@ -277,7 +275,7 @@ proptest! {
         let mut tree = Tree::default();
         let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0));
         for batch in &batches {
-            batch.iter().for_each(|change| apply(&mut tree, change));
+            apply(&mut tree, batch);
             revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
             prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, Arc::default()));
         }
@@ -300,7 +298,7 @@ proptest! {
     #[test]
     fn creation_order_in_tree_does_not_matter(puts in proptest::collection::btree_map(path(), any_record(), 0..40), seed in any::<u64>()) {
         let mut forward = Tree::default();
-        puts.iter().for_each(|(path, record)| apply(&mut forward, &Change::Put(path.clone(), record.clone())));
+        puts.iter().for_each(|(path, record)| forward.put_with_ancestors(path, record.clone()));
         // Parents are put first, and siblings in an order that the seed determines.
         let mut shuffled: Vec<_> = puts.iter().collect();
         shuffled.sort_by_key(|(path, _)| {
@@ -308,14 +306,14 @@ proptest! {
             (path.depth(), mixed)
         });
         let mut other = Tree::default();
-        shuffled.into_iter().for_each(|(path, record)| apply(&mut other, &Change::Put(path.clone(), record.clone())));
+        shuffled.into_iter().for_each(|(path, record)| other.put_with_ancestors(path, record.clone()));
         prop_assert_eq!(Catalog::of(&forward, Arc::default()), Catalog::of(&other, Arc::default()));
     }
 
     #[test]
     fn next_path_follows_the_order_of_walk(puts in vec((path(), any_record()), 0..40)) {
         let mut tree = Tree::default();
-        puts.into_iter().for_each(|(path, record)| apply(&mut tree, &Change::Put(path, record)));
+        puts.into_iter().for_each(|(path, record)| tree.put_with_ancestors(&path, record));
         for (top, _) in tree.walk() {
             let next = std::iter::successors(Some(top.clone()), |path| tree.next_path(&top, path));
             let walked = tree.walk().map(|(path, _)| path).filter(|path| path.is_within(&top));
@@ -327,7 +325,7 @@ proptest! {
     fn diff_finds_exactly_the_changes(changes in vec(change(), 0..30), later in vec(change(), 0..10)) {
         let before = tree_of(&changes);
         let mut after = before.clone();
-        later.iter().for_each(|change| apply(&mut after, change));
+        apply(&mut after, &later);
         let differences = diff(&before, &after);
         for (path, znode) in after.walk() {
             let expected = match before.get(&path) {
@@ -347,7 +345,7 @@ proptest! {
     fn deltas_reproduce_each_view(changes in vec(change(), 0..40), later in vec(change(), 1..10), at in path()) {
         let mut tree = tree_of(&changes);
         let before = live_revision(tree.clone(), Timestamp(1_000));
-        later.iter().for_each(|change| apply(&mut tree, change));
+        apply(&mut tree, &later);
         let after = before.next(tree, info(ClusterStatus::Live), Timestamp(2_000));
         let locks = views::lock_paths(&after, "", LockSort::Path).into_iter().map(|path| View::Lock { path });
         let queues = views::queue_paths(&after, "", QueueSort::Path).into_iter().map(|path| View::Queue { path, start: 0, limit: 1_000 });

@@ -59,7 +59,7 @@ proptest! {
         let mut full = Arc::new(Revision::first(info(ClusterStatus::Scanning), Timestamp(0)));
         let mut restricted = Revision::restricted(&full, &rules, None);
         for batch in &batches {
-            batch.iter().for_each(|change| apply(&mut tree, change));
+            apply(&mut tree, batch);
             full = live(&full, &tree);
             restricted = Revision::restricted(&full, &rules, Some(&restricted));
             let expected = Revision::restricted(&full, &rules, None);

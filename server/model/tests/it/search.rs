@@ -69,7 +69,7 @@ proptest! {
         let (mut found, mut after, mut searched) = (Vec::new(), None, 0);
         let (mut always, mut ever) = (None::<BTreeSet<ZnodePath>>, BTreeSet::new());
         loop {
-            batches.next().iter().flatten().for_each(|change| apply(&mut tree, change));
+            apply(&mut tree, &batches.next().unwrap_or_default());
             let expected = walk(&tree, matches);
             let all = search_all(&tree, text);
             prop_assert_eq!(&paths(&all), &expected, "{}", text);

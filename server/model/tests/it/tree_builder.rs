@@ -63,7 +63,7 @@ proptest! {
     fn built_tree_equals_source(changes in vec(change(), 0..40), later in vec(change(), 0..12), seed in any::<u64>()) {
         let before = tree_of(&changes);
         let mut after = before.clone();
-        later.iter().for_each(|change| apply(&mut after, change));
+        apply(&mut after, &later);
 
         let built = read(&before, &copy_of(&after), seed);
         prop_assert_eq!(diff(&before, &built), diff(&before, &after));
