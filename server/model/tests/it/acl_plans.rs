@@ -1,11 +1,12 @@
 //! Plans to replace ACLs.
 
-use zooscope_model::{Restoration, Revision, SavedZnode, acl_tree, plan_restore, plan_tree_part};
-use zooscope_protocol::action::{Batch, Restore, SetAcl};
+use zooscope_model::{Restoration, Revision, SavedZnode, acl_tree, plan_tree_part};
+use zooscope_protocol::action::{Batch, SetAcl};
 use zooscope_protocol::{AclEntry, Action, Plan, RefusalCode, Step, Zxid};
 
 use crate::support::{at, first_lock, target, try_plan};
 use crate::test_tree::TestTree;
+use crate::znode_plans::{restore, saved};
 
 const HASH: &str = "xQJmxLMiHGwaqBvst5y6rkB6HQs=";
 
@@ -124,21 +125,9 @@ fn acl_of_too_large_subtree_is_refused() {
 #[test]
 fn restore_writes_old_acls_back() {
     let revision = app();
-    let saved = |path: &str, czxid| SavedZnode {
-        path: at(path),
-        czxid,
-        version: 0,
-        sha256: String::new(),
-        size: 0,
-        acl_version: 3,
-        acl: vec![anyone(31)],
-    };
-    let restore = |saved: &[SavedZnode]| {
-        let action = Action::Restore(Restore { audit_id: "00ff".to_owned() });
-        let plan = plan_restore(&revision, "demo", &action, Restoration::SetAcl, saved);
-        plan.map_err(|refusal| refusal.code)
-    };
-    let czxid = |path: &str| revision.tree.get(&at(path)).unwrap().stat().czxid;
+    let saved = |path, czxid| SavedZnode { acl_version: 3, acl: vec![anyone(31)], ..saved(path, czxid, 0) };
+    let restore = |saved: &[SavedZnode]| restore(&revision, Restoration::SetAcl, saved);
+    let czxid = |path| target(&revision, path).czxid;
     let config = saved("/app/config", czxid("/app/config"));
     let plan = restore(std::slice::from_ref(&config)).unwrap();
     assert!(matches!(plan.steps[..], [Step::SetAcl { acl_version: 4, .. }]), "{:?}", plan.steps);

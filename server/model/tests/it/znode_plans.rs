@@ -26,6 +26,20 @@ fn delete_tree(revision: &Revision, path: &str) -> Result<Plan, RefusalCode> {
     try_plan(revision, &Action::DeleteTree(target(revision, path)))
 }
 
+pub(crate) fn restore(
+    revision: &Revision,
+    restoration: Restoration,
+    saved: &[SavedZnode],
+) -> Result<Plan, RefusalCode> {
+    let action = Action::Restore(Restore { audit_id: "00ff".to_owned() });
+    plan_restore(revision, "demo", &action, restoration, saved).map_err(|refusal| refusal.code)
+}
+
+pub(crate) fn saved(path: &str, czxid: Zxid, version: i32) -> SavedZnode {
+    let (path, sha256) = (at(path), String::new());
+    SavedZnode { path, czxid, version, sha256, size: 0, acl_version: 0, acl: Vec::new() }
+}
+
 fn has(messages: &[PlanMessage], code: &str) -> bool {
     messages.iter().any(|message| message.code == code)
 }
@@ -181,19 +195,6 @@ fn large_subtree_needs_a_bulk_job() {
 #[test]
 fn restore_refuses_to_overwrite_changes() {
     let revision = app().revision();
-    let restore = |revision: &Revision, restoration, saved: &[SavedZnode]| {
-        let action = Action::Restore(Restore { audit_id: "00ff".to_owned() });
-        plan_restore(revision, "demo", &action, restoration, saved).map_err(|refusal| refusal.code)
-    };
-    let saved = |path: &str, czxid, version| SavedZnode {
-        path: at(path),
-        czxid,
-        version,
-        sha256: String::new(),
-        size: 0,
-        acl_version: 0,
-        acl: Vec::new(),
-    };
     let czxid = target(&revision, "/app/config").czxid;
     // The saved znode had the version before the action.
     let plan = restore(&revision, Restoration::SetData, &[saved("/app/config", czxid, -1)]).unwrap();
