@@ -8,7 +8,7 @@ use zooscope_protocol::{
 };
 
 use crate::fixture::fixture;
-use crate::support::{at, client_report, codes, item, record, try_plan, with_tree};
+use crate::support::{at, client_report, codes, first_lock, item, record, try_plan, with_tree};
 
 fn requeue(
     revision: &Revision,
@@ -36,6 +36,53 @@ fn with_znode(revision: &Revision, path: &str, czxid: i64, data: &[u8]) -> Revis
     let mut tree: Tree = revision.tree.clone();
     tree.put(&at(path), record(czxid, 0, data));
     with_tree(revision, tree)
+}
+
+#[test]
+fn requeued_name_keeps_priority_time_or_id() {
+    for (file, queue, index, expected) in [
+        ("kazoo-2.11-queue", "/r/kazoo-2.11/queue", 0, "entry-050-"),
+        ("curator-5.7-queue", "/r/curator-5.7/queue", 0, "queue-"),
+        ("curator-5.7-id-queue", "/r/curator-5.7/idqueue", 0, "queue-|order-17|"),
+        ("curator-5.7-priority-queue", "/r/curator-5.7/pqueue", 2, "queue-100000005"),
+        ("curator-5.7-delay-queue", "/r/curator-5.7/dqueue", 2, "queue-|1A20AA772A6|"),
+        ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", 0, "qn-"),
+    ] {
+        let plan = requeue(&fixture(file), queue, index, |_| ()).unwrap();
+        assert_eq!(prefix(&plan), expected, "{file}");
+    }
+}
+
+#[test]
+fn taken_item_is_refused() {
+    let revision = fixture("kazoo-2.11-locking-queue");
+    let queue = at("/r/kazoo-2.11/lqueue");
+    let items = views::items(&revision, &queue, 0, 9).unwrap();
+    for (index, item) in items.iter().enumerate() {
+        let planned = requeue(&revision, queue.as_str(), index, |_| ());
+        if item.taken_by.is_some() {
+            assert_eq!(planned, Err(RefusalCode::Taken));
+        } else {
+            let steps = planned.unwrap().steps;
+            let Step::TryLock { path } = &steps[0] else { panic!("{steps:?}") };
+            assert_eq!(path.as_str(), format!("/r/kazoo-2.11/lqueue/taken/{}", item.name));
+        }
+    }
+    let revision = fixture("curator-5.7-queue-lockpath");
+    assert_eq!(requeue(&revision, "/r/curator-5.7/queue-locked", 0, |_| ()), Err(RefusalCode::Taken));
+    let steps = requeue(&revision, "/r/curator-5.7/queue-locked", 1, |_| ()).unwrap().steps;
+    assert!(matches!(&steps[0], Step::TryLock { path } if path.as_str().contains("queue-locked-locks")));
+}
+
+#[test]
+fn requeue_of_holder_and_release_of_item_are_refused() {
+    let locks = fixture("curator-5.7-mutex");
+    let holder = Target::from(&first_lock(&locks).holders[0]);
+    assert_eq!(try_plan(&locks, &Action::Requeue(holder.into())), Err(RefusalCode::NotItem));
+    let queues = fixture("curator-5.7-queue");
+    let action = requeue(&queues, "/r/curator-5.7/queue", 0, |_| ()).unwrap().action;
+    let release = Action::Release(action.target().unwrap().clone());
+    assert_eq!(try_plan(&queues, &release), Err(RefusalCode::NoLock));
 }
 
 #[test]

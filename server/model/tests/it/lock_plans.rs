@@ -1,18 +1,14 @@
 //! Plans for locks of recorded trees: their steps, effects and refusals.
 
-use zooscope_model::{Revision, Tree, plan, views};
-use zooscope_protocol::{Action, Member, Plan, RefusalCode, Step, Target, Zxid};
+use zooscope_model::{Revision, Tree, plan};
+use zooscope_protocol::{Action, Confidence, Member, Plan, RefusalCode, Step, Target, Zxid};
 
 use crate::fixture::fixture;
-use crate::support::{at, codes, first_lock, item, lock_at, try_plan, with_tree};
+use crate::support::{at, codes, first_lock, lock_at, try_plan, with_tree};
 use crate::test_tree::{TestTree, guid};
 
 fn release(revision: &Revision, member: &Member) -> Result<Plan, RefusalCode> {
     try_plan(revision, &Action::Release(Target::from(member)))
-}
-
-fn requeue(revision: &Revision, queue: &str, index: usize) -> Result<Plan, RefusalCode> {
-    try_plan(revision, &Action::Requeue(Target::from(&item(revision, queue, index)).into()))
 }
 
 #[test]
@@ -142,64 +138,14 @@ fn digest_ignores_effects_and_warnings() {
 }
 
 #[test]
-fn requeued_name_keeps_priority_time_or_id() {
-    for (file, queue, item, expected) in [
-        ("kazoo-2.11-queue", "/r/kazoo-2.11/queue", 0, "entry-050-"),
-        ("curator-5.7-queue", "/r/curator-5.7/queue", 0, "queue-"),
-        ("curator-5.7-id-queue", "/r/curator-5.7/idqueue", 0, "queue-|order-17|"),
-        ("curator-5.7-priority-queue", "/r/curator-5.7/pqueue", 2, "queue-100000005"),
-        ("curator-5.7-delay-queue", "/r/curator-5.7/dqueue", 2, "queue-|1A20AA772A6|"),
-        ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue", 0, "qn-"),
-    ] {
-        let revision = fixture(file);
-        let plan = requeue(&revision, queue, item).unwrap();
-        let Some(Step::Move { prefix, .. }) = plan.steps.last() else { panic!("{file}: {:?}", plan.steps) };
-        assert_eq!(prefix.name(), expected, "{file}");
-    }
-}
-
-#[test]
-fn taken_item_is_refused() {
-    let revision = fixture("kazoo-2.11-locking-queue");
-    let queue = at("/r/kazoo-2.11/lqueue");
-    let items = views::items(&revision, &queue, 0, 9).unwrap();
-    for (index, item) in items.iter().enumerate() {
-        let planned = requeue(&revision, queue.as_str(), index);
-        if item.taken_by.is_some() {
-            assert_eq!(planned, Err(RefusalCode::Taken));
-        } else {
-            let steps = planned.unwrap().steps;
-            let Step::TryLock { path } = &steps[0] else { panic!("{steps:?}") };
-            assert_eq!(path.as_str(), format!("/r/kazoo-2.11/lqueue/taken/{}", item.name));
-        }
-    }
-    let revision = fixture("curator-5.7-queue-lockpath");
-    assert_eq!(requeue(&revision, "/r/curator-5.7/queue-locked", 0), Err(RefusalCode::Taken));
-    let steps = requeue(&revision, "/r/curator-5.7/queue-locked", 1).unwrap().steps;
-    assert!(matches!(&steps[0], Step::TryLock { path } if path.as_str().contains("queue-locked-locks")));
-}
-
-#[test]
-fn requeue_of_holder_and_release_of_item_are_refused() {
-    let locks = fixture("curator-5.7-mutex");
-    let holder = Target::from(&first_lock(&locks).holders[0]);
-    let refused = plan(&locks, "demo", &Action::Requeue(holder.into())).unwrap_err();
-    assert_eq!(refused.code, RefusalCode::NotItem);
-    let queues = fixture("curator-5.7-queue");
-    let action = requeue(&queues, "/r/curator-5.7/queue", 0).unwrap().action;
-    let refused = plan(&queues, "demo", &Action::Release(action.target().unwrap().clone())).unwrap_err();
-    assert_eq!(refused.code, RefusalCode::NoLock);
-}
-
-#[test]
 fn likely_lock_is_not_released() {
     for file in ["rust-zookeeper-client-shared", "rust-zookeeper-client-custom"] {
         let revision = fixture(file);
         let lock = first_lock(&revision);
-        if lock.confidence == zooscope_protocol::Confidence::Likely {
+        if lock.confidence == Confidence::Likely {
             assert_eq!(release(&revision, &lock.holders[0]), Err(RefusalCode::NotAllowed), "{file}");
         }
     }
     let revision = fixture("rust-zookeeper-client-shared");
-    assert_eq!(first_lock(&revision).confidence, zooscope_protocol::Confidence::Likely);
+    assert_eq!(first_lock(&revision).confidence, Confidence::Likely);
 }
