@@ -26,20 +26,37 @@ pub(crate) mod sign_in;
 pub(crate) mod tree;
 pub(crate) mod waits;
 
-use leptos::prelude::{Memo, Read as _};
-use zooscope_protocol::{Lock, Queue};
+use leptos::prelude::*;
+use zooscope_protocol::{Lock, Queue, Timestamp};
 
-use crate::components::level_of_codes;
+use crate::components::{elapsed_with_level, level_of_codes, sparkline};
 use crate::format::Level;
+use crate::pages::list::Row;
 
 const HELD_LONG: &str = "held_long";
 const WAITING_LONG: &str = "waiting_long";
 
-fn lock_duration_level(lock: Memo<Option<Lock>>, code: &'static str) -> Level {
-    lock.read().as_ref().map_or(Level::Ok, |lock| level_of_codes(&lock.findings, &[code]))
+fn time_held(lock: Row<Lock>) -> AnyView {
+    lock_duration(lock, |lock| lock.held_since, HELD_LONG)
 }
 
-fn queue_age_level(queue: Memo<Option<Queue>>) -> Level {
-    let codes = ["no_consumer", "stuck_head"];
-    queue.read().as_ref().map_or(Level::Ok, |queue| level_of_codes(&queue.findings, &codes))
+fn longest_wait(lock: Row<Lock>) -> AnyView {
+    lock_duration(lock, |lock| lock.waiting_since, WAITING_LONG)
+}
+
+/// Has the colour of the lock's finding with this code.
+fn lock_duration(lock: Row<Lock>, since: fn(&Lock) -> Option<Timestamp>, code: &'static str) -> AnyView {
+    let level =
+        move || lock.read().as_ref().map_or(Level::Ok, |lock| level_of_codes(&lock.findings, &[code]));
+    elapsed_with_level(move || lock.read().as_ref().and_then(since), level).into_any()
+}
+
+fn oldest_item_age(queue: Row<Queue>) -> AnyView {
+    let level = |queue: &Queue| level_of_codes(&queue.findings, &["no_consumer", "stuck_head"]);
+    let level = move || queue.read().as_ref().map_or(Level::Ok, level);
+    elapsed_with_level(move || queue.read().as_ref()?.oldest, level).into_any()
+}
+
+fn depth_trend(queue: Row<Queue>) -> AnyView {
+    sparkline(move || queue.read().as_ref().map(|queue| queue.trend.clone()).unwrap_or_default()).into_any()
 }

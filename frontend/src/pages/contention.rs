@@ -9,12 +9,12 @@ use zooscope_protocol::{Lock, Timestamp};
 
 use crate::browser::{set_focus, sibling};
 use crate::components::{
-    dynamic, elapsed_with_level, footnote, keyed_rows, latest, legend_entry, level_mark, option_control,
-    path_text, pointer_position, selection_note, time_axis, time_chart, when, worst_level,
+    dynamic, footnote, keyed_rows, latest, legend_entry, level_mark, option_control, path_text,
+    pointer_position, selection_note, time_axis, time_chart, when, worst_level,
 };
 use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
 use crate::pages::locks::holder_names;
-use crate::pages::{HELD_LONG, WAITING_LONG, lock_duration_level};
+use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Route, Router, SPAN};
 use crate::state::{CHART_SPANS, CONTENTION_ROWS, History, utc_offset_minutes};
 use crate::timeline::{
@@ -234,13 +234,9 @@ fn lock_state(summary: Memo<Option<Summary>>, path: String) -> (AnyView, AnyView
     let text = move |text: fn(&Lock) -> String| move || or_unknown(lock.read().as_ref().map(text));
     let cells = view! {
         <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>
-        <td class="right" data-label="Held for">
-            {elapsed_with_level(move || lock.read().as_ref()?.held_since, move || lock_duration_level(lock, HELD_LONG))}
-        </td>
+        <td class="right" data-label="Held for">{time_held(lock)}</td>
         <td class="right num" class:idle=is_idle data-label="Waiting">{text(|lock| format_number(u64::from(lock.blocked)))}</td>
-        <td class="right" class:idle=is_idle data-label="Longest wait">
-            {elapsed_with_level(move || lock.read().as_ref()?.waiting_since, move || lock_duration_level(lock, WAITING_LONG))}
-        </td>
+        <td class="right" class:idle=is_idle data-label="Longest wait">{longest_wait(lock)}</td>
     };
     (dynamic(move || level_mark(level())).into_any(), cells.into_any())
 }

@@ -8,13 +8,13 @@ use zooscope_protocol::view::{LockList, WaitGraph};
 use zooscope_protocol::{Lock, SessionId, View};
 
 use crate::components::{
-    Icon, RELEASE, dynamic, elapsed_with_level, highlighted, level_mark, nothing_detected, path_text,
-    release_lock, text_of, worst_level,
+    Icon, RELEASE, dynamic, highlighted, level_mark, nothing_detected, path_text, release_lock, text_of,
+    worst_level,
 };
 use crate::format::{Level, format_number, member_name, or_unknown, recipe_summary};
 use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
 use crate::pages::lock::lock_page;
-use crate::pages::{HELD_LONG, WAITING_LONG, lock_duration_level};
+use crate::pages::{longest_wait, time_held};
 use crate::router::Page;
 use crate::state::use_view;
 use crate::text;
@@ -51,11 +51,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
         view! { <span title=names>{text_of(lock, |lock| recipe_summary(&lock.recipe))}</span> }.into_any()
     }),
     Column::new("c-holder fill", "Holder", |lock| highlighted(lock, holder_names)),
-    Column::new("c-held right", "Held", |lock: Row<Lock>| {
-        let since = move || lock.read().as_ref()?.held_since;
-        elapsed_with_level(since, move || lock_duration_level(lock, HELD_LONG)).into_any()
-    })
-    .narrow("held for ", ""),
+    Column::new("c-held right", "Held", time_held).narrow("held for ", ""),
     Column::new("c-waiters right num", "Waiters", |lock: Row<Lock>| {
         highlighted(lock, |lock| format_number(u64::from(lock.blocked)))
     })
@@ -64,11 +60,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
         highlighted(lock, |lock| format_number(u64::from(lock.behind)))
     })
     .hint(text::TOTAL_BLOCKED_HINT),
-    Column::new("c-wait right", "Longest wait", |lock: Row<Lock>| {
-        let since = move || lock.read().as_ref()?.waiting_since;
-        elapsed_with_level(since, move || lock_duration_level(lock, WAITING_LONG)).into_any()
-    })
-    .narrow("longest ", ""),
+    Column::new("c-wait right", "Longest wait", longest_wait).narrow("longest ", ""),
     Column::new("c-next soft fill", "Next in line", |lock| {
         let next = |lock: &Lock| or_unknown(lock.waiters.first().map(member_name));
         highlighted(lock, next)

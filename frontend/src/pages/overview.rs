@@ -5,14 +5,14 @@ use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{Finding, Queue, Severity, View, ZnodePath};
 
 use crate::components::{
-    Icon, dynamic, elapsed_with_level, footnote, icon, keyed_rows, latest, level_class, level_mark, level_of,
-    loading_state, path_text, section, sparkline, text_of, when, worst_level,
+    Icon, dynamic, footnote, icon, keyed_rows, latest, level_class, level_mark, level_of, loading_state,
+    path_text, section, text_of, when, worst_level,
 };
 use crate::format::{Level, format_number, format_rate};
 use crate::pages::contention::contention_section;
 use crate::pages::deadlocks::deadlock_list;
 use crate::pages::findings::{finding_row, findings_route};
-use crate::pages::{events, queue_age_level};
+use crate::pages::{depth_trend, events, oldest_item_age};
 use crate::router::{Page, Route, Router};
 use crate::state::use_view;
 use crate::text;
@@ -151,13 +151,9 @@ fn queue_row(summary: Memo<Option<Summary>>, path: String) -> AnyView {
                 <a class="row-link" href=router.live_href(Page::Queue(path.clone()))>{path_text(&path)}</a>
             </td>
             <td class=problem>{text_of(queue, worst)}</td>
-            <td class="o-trend">
-                {sparkline(move || queue.read().as_ref().map(|queue| queue.trend.clone()).unwrap_or_default())}
-            </td>
+            <td class="o-trend">{depth_trend(queue)}</td>
             <td class="right num strong" data-label="Items">{text_of(queue, |queue| format_number(u64::from(queue.depth)))}</td>
-            <td class="right" data-label="Oldest item">
-                {elapsed_with_level(move || queue.read().as_ref()?.oldest, move || queue_age_level(queue))}
-            </td>
+            <td class="right" data-label="Oldest item">{oldest_item_age(queue)}</td>
             <td class="right num" data-label="In/s">{text_of(queue, |queue| format_rate(queue.in_rate))}</td>
             <td class="right num" data-label="Out/s">{text_of(queue, |queue| format_rate(queue.out_rate))}</td>
         </tr>

@@ -15,9 +15,9 @@ use zooscope_protocol::{
 use crate::browser::has_modifier;
 use crate::components::{
     FilterField, Icon, ListHandle, REPLAY, REQUEUE, age, countdown, detection_note, dynamic, elapsed,
-    elapsed_with_level, empty_state, error_state, figure, finding_list, icon, item_button, latest,
-    level_mark, level_of, loading_state, local_and_utc, name_text, no_matches, path_links, path_suffix,
-    protection_note, recipe_disabled_reason, recipe_facts, sparkline, text_of,
+    empty_state, error_state, figure, finding_list, icon, item_button, latest, level_mark, level_of,
+    loading_state, local_and_utc, name_text, no_matches, path_links, path_suffix, protection_note,
+    recipe_disabled_reason, recipe_facts, text_of,
 };
 use crate::format::{
     UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
@@ -29,7 +29,7 @@ use crate::pages::queue::add_item::{put_button, put_dialog};
 use crate::pages::queue::bulk_bar::{FILTER_KEY, bulk_bar, filter_text, item_matches};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::{item_menu, menu_button};
-use crate::pages::queue_age_level;
+use crate::pages::{depth_trend, oldest_item_age};
 use crate::router::{Page, Router};
 use crate::state::{Stream, use_view};
 use crate::{api, text};
@@ -150,17 +150,15 @@ pub(crate) fn queue_page(path: String) -> AnyView {
 }
 
 fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
-    let oldest = move || queue.read().as_ref()?.oldest;
-    let trend = move || queue.read().as_ref().map(|queue| queue.trend.clone()).unwrap_or_default();
     view! {
         <dl class="figures">
             {figure("Depth", None, text_of(queue, |queue| format_number(u64::from(queue.depth))))}
-            {figure("Oldest", None, elapsed_with_level(oldest, move || queue_age_level(queue)))}
+            {figure("Oldest", None, oldest_item_age(queue))}
             {figure("In/s", None, text_of(queue, |queue| format_rate(queue.in_rate)))}
             {figure("Out/s", None, text_of(queue, |queue| format_rate(queue.out_rate)))}
             {figure("In flight", None, text_of(queue, |queue| format_optional_count(queue.in_flight)))}
             {figure("Consumers", None, text_of(queue, |queue| format_optional_count(queue.consumers)))}
-            {figure("Last 5 min", None, sparkline(trend))}
+            {figure("Last 5 min", None, depth_trend(queue))}
         </dl>
     }
 }

@@ -6,13 +6,12 @@ use zooscope_protocol::view::QueueList;
 use zooscope_protocol::{Queue, View};
 
 use crate::components::{
-    Icon, dynamic, elapsed_with_level, highlighted, level_mark, nothing_detected, path_text, sparkline,
-    text_of, worst_level,
+    Icon, dynamic, highlighted, level_mark, nothing_detected, path_text, text_of, worst_level,
 };
 use crate::format::{Level, format_number, format_rate, recipe_summary};
 use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
 use crate::pages::queue::{format_optional_count, queue_page};
-use crate::pages::queue_age_level;
+use crate::pages::{depth_trend, oldest_item_age};
 use crate::router::Page;
 use crate::text;
 
@@ -39,15 +38,8 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
         highlighted(queue, |queue| format_number(u64::from(queue.depth)))
     })
     .narrow("", " items"),
-    Column::new("c-trend", "Last 5 min", |queue| {
-        sparkline(move || queue.read().as_ref().map(|queue| queue.trend.clone()).unwrap_or_default())
-            .into_any()
-    }),
-    Column::new("c-oldest right", "Oldest", |queue: Row<Queue>| {
-        let since = move || queue.read().as_ref()?.oldest;
-        elapsed_with_level(since, move || queue_age_level(queue)).into_any()
-    })
-    .narrow("oldest ", ""),
+    Column::new("c-trend", "Last 5 min", depth_trend),
+    Column::new("c-oldest right", "Oldest", oldest_item_age).narrow("oldest ", ""),
     Column::new("c-in right num", "In/s", |queue: Row<Queue>| {
         text_of(queue, |queue| format_rate(queue.in_rate)).into_any()
     })
