@@ -81,7 +81,7 @@ impl MapState {
     }
 }
 
-pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
+pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let (router, history) = (expect_context::<Router>(), expect_context::<History>());
     let map = MapState { history, router, cell: RwSignal::new(None) };
     let rows = Memo::new(move |_| row_names(summary, history));
@@ -122,13 +122,11 @@ pub(super) fn contention_section(summary: Memo<Option<Summary>>) -> AnyView {
 }
 
 /// The current top locks come first, then those that were contended earlier.
-fn row_names(summary: Memo<Option<Summary>>, history: History) -> Vec<(ContentionBy, String)> {
+fn row_names(summary: Memo<Summary>, history: History) -> Vec<(ContentionBy, String)> {
     let by = history.by.get();
-    let mut names: Vec<String> = match summary.read().as_ref() {
-        Some(summary) if by == ContentionBy::Lock => {
-            summary.top_locks.iter().map(|lock| lock.path.to_string()).collect()
-        }
-        _ => Vec::new(),
+    let mut names: Vec<String> = match by {
+        ContentionBy::Lock => summary.read().top_locks.iter().map(|lock| lock.path.to_string()).collect(),
+        ContentionBy::Client | ContentionBy::Session => Vec::new(),
     };
     history.map.with(|map| {
         for row in map.iter().flat_map(|map| &map.rows).filter(|row| row.blocked_ms > 0) {
@@ -177,7 +175,7 @@ fn table_head(history: History) -> AnyView {
     .into_any()
 }
 
-fn row(map: MapState, summary: Memo<Option<Summary>>, by: ContentionBy, name: String) -> AnyView {
+fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) -> AnyView {
     let history = map.history;
     let row_name = name.clone();
     let recorded = Memo::new(move |_| history.row(&row_name));
@@ -216,15 +214,13 @@ fn row_route(router: Router, by: ContentionBy, name: &str) -> Route {
 }
 
 /// The worst problem of a lock, and its cells.
-fn lock_state(summary: Memo<Option<Summary>>, path: String) -> (AnyView, AnyView) {
+fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
     let own_path = path.clone();
-    let lock = latest(move || {
-        let summary = summary.read();
-        summary.as_ref()?.top_locks.iter().find(|lock| lock.path.as_str() == own_path).cloned()
-    });
+    let lock =
+        latest(move || summary.read().top_locks.iter().find(|lock| lock.path.as_str() == own_path).cloned());
     let level = move || {
         let holds = |deadlock: &Deadlock| deadlock.members.iter().any(|member| member.holds.as_str() == path);
-        if summary.read().as_ref().is_some_and(|summary| summary.deadlocks.iter().any(holds)) {
+        if summary.read().deadlocks.iter().any(holds) {
             return Level::Critical;
         }
         lock.read().as_ref().map_or(Level::Ok, |lock| worst_level(&lock.findings))

@@ -32,7 +32,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     let subscribed_path = znode.clone();
     let view = use_view(move || View::Lock { path: subscribed_path.clone() });
     let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
-    let holder = Memo::new(move |_| members(view, true).into_iter().next());
+    let holder = view.select(|detail: &LockDetail| detail.holders.first().cloned());
     let state = Memo::new(move |_| (view.is_ready(), lock.with(Option::is_some)));
     let findings =
         Memo::new(move |_| lock.read().as_ref().map(|lock| lock.findings.clone()).unwrap_or_default());
@@ -108,34 +108,28 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     .into_any()
 }
 
-fn members(view: ViewHandle, holding: bool) -> Vec<Member> {
-    let members = |detail: &LockDetail| if holding { detail.holders.clone() } else { detail.waiters.clone() };
-    view.read(members).unwrap_or_default()
-}
-
 fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Finding>>) -> impl IntoView {
     let all = RwSignal::new(false);
-    let holders = Memo::new(move |_| members(view, true));
-    let waiters = Memo::new(move |_| members(view, false));
+    let holders = view.select(|detail: &LockDetail| detail.holders.clone());
+    let waiters = view.select(|detail: &LockDetail| detail.waiters.clone());
     let blocked = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.blocked));
     let several_holders = Memo::new(move |_| lock.read().as_ref().is_some_and(|lock| lock.held_by > 1));
     // Groups and barriers have no order, so an empty holder list means nothing.
     let is_group = Memo::new(move |_| {
         lock.read().as_ref().is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
     });
-    let shown = move |members: Memo<Vec<Member>>| {
-        move || {
-            let limit = if all.get() { usize::MAX } else { INITIAL_MEMBERS };
-            members.read().iter().take(limit).map(|member| member.path.to_string()).collect::<Vec<_>>()
-        }
-    };
-    let row = move |members: Memo<Vec<Member>>, index: ReadSignal<usize>, path: String| {
-        let member =
-            latest(move || members.read().iter().find(|member| member.path.as_str() == path).cloned());
-        member_row(lock, member, findings, index, several_holders)
+    let limit = move || if all.get() { usize::MAX } else { INITIAL_MEMBERS };
+    let rows = move |members: Memo<Vec<Member>>| {
+        let paths =
+            move || members.read().iter().take(limit()).map(|member| member.path.to_string()).collect();
+        keyed_rows(paths, move |path: String, index| {
+            let member =
+                latest(move || members.read().iter().find(|member| member.path.as_str() == path).cloned());
+            member_row(lock, member, findings, index, several_holders)
+        })
     };
     let more = move || {
-        let shown = waiters.with(Vec::len).min(if all.get() { usize::MAX } else { INITIAL_MEMBERS });
+        let shown = waiters.with(Vec::len).min(limit());
         let rest = (blocked.get() as usize).saturating_sub(shown);
         (rest > 0).then(|| {
             view! {
@@ -151,8 +145,8 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
             {dynamic(move || (holders.with(Vec::is_empty) && !is_group.get()).then(|| view! {
                 <li class="member-row"><span class="marker none" aria-hidden="true"></span><span class="quiet">"No holder"</span></li>
             }))}
-            {keyed_rows(shown(holders), move |path, index| row(holders, index, path))}
-            {keyed_rows(shown(waiters), move |path, index| row(waiters, index, path))}
+            {rows(holders)}
+            {rows(waiters)}
             {dynamic(more)}
         </ol>
         {dynamic(move || (blocked.get() == 0 && !is_group.get()).then(|| footnote("No waiters")))}

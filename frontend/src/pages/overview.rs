@@ -20,13 +20,10 @@ use crate::text;
 #[component]
 pub(crate) fn Overview() -> impl IntoView {
     let view = use_view(move || View::Overview);
-    let summary = Memo::new(move |_| view.read(Summary::clone));
+    let summary = view.select(Summary::clone);
     let ready = Memo::new(move |_| view.is_ready());
-    let deadlocks = Memo::new(move |_| {
-        summary.read().as_ref().map(|summary| summary.deadlocks.clone()).unwrap_or_default()
-    });
-    let findings =
-        Memo::new(move |_| summary.read().as_ref().map(findings_without_deadlocks).unwrap_or_default());
+    let deadlocks = view.select(|summary: &Summary| summary.deadlocks.clone());
+    let findings = view.select(findings_without_deadlocks);
     let body = move || {
         if !ready.get() {
             return loading_state(view, 10);
@@ -41,7 +38,7 @@ pub(crate) fn Overview() -> impl IntoView {
         }
         .into_any()
     };
-    let problems = move || ready.get().then(|| summary.read().as_ref().map(problem_summary)).flatten();
+    let problems = move || ready.get().then(|| problem_summary(&summary.read()));
     view! {
         <section class="page scrolls" aria-label="Overview">
             <header class="page-head">
@@ -93,7 +90,7 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
     }
 }
 
-fn queue_section(summary: Memo<Option<Summary>>) -> AnyView {
+fn queue_section(summary: Memo<Summary>) -> AnyView {
     const COLUMNS: [(&str, &str); 7] = [
         ("o-path", "Queue"),
         ("o-who", "Problem"),
@@ -104,10 +101,9 @@ fn queue_section(summary: Memo<Option<Summary>>) -> AnyView {
         ("o-rate right", "Out/s"),
     ];
     let router = expect_context::<Router>();
-    let paths = |summary: &Summary| -> Vec<String> {
-        summary.top_queues.iter().map(|queue| queue.path.to_string()).collect()
-    };
-    let paths = Memo::new(move |_| summary.read().as_ref().map(paths).unwrap_or_default());
+    let paths = Memo::new(move |_| {
+        summary.read().top_queues.iter().map(|queue| queue.path.to_string()).collect::<Vec<_>>()
+    });
     let is_empty = Memo::new(move |_| paths.with(Vec::is_empty));
     let title =
         |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
@@ -128,12 +124,11 @@ fn queue_section(summary: Memo<Option<Summary>>) -> AnyView {
     .into_any()
 }
 
-fn queue_row(summary: Memo<Option<Summary>>, path: String) -> AnyView {
+fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
     let router = expect_context::<Router>();
     let own_path = path.clone();
     let queue = latest(move || {
-        let summary = summary.read();
-        summary.as_ref()?.top_queues.iter().find(|queue| queue.path.as_str() == own_path).cloned()
+        summary.read().top_queues.iter().find(|queue| queue.path.as_str() == own_path).cloned()
     });
     let level = move || queue.read().as_ref().map_or(Level::Ok, |queue| worst_level(&queue.findings));
     let worst = |queue: &Queue| {

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::view::{LockMembership, SessionDetail};
-use zooscope_protocol::{Session, SessionId, SessionSource, SourceKind, View, ZnodePath};
+use zooscope_protocol::{ClientInfo, Session, SessionId, SessionSource, SourceKind, View, ZnodePath};
 
 use crate::components::{
     CopyButton, Icon, dynamic, elapsed, empty_state, error_state, evict_button, figure, footnote, icon,
@@ -24,12 +24,11 @@ pub(crate) fn session_page(id: String) -> AnyView {
             .into_any();
     };
     let view = use_view(move || View::Session { session: session_id });
-    let detail = view.select(SessionDetail::clone);
-    let session = Memo::new(move |_| detail.read().session.as_deref().cloned());
-    let holds = Memo::new(move |_| detail.read().holds.clone());
-    let waits = Memo::new(move |_| detail.read().waits.clone());
-    let own_znodes = Memo::new(move |_| detail.read().ephemerals.clone());
-    let sources = Memo::new(move |_| detail.read().sources.clone());
+    let session = view.select(|detail: &SessionDetail| detail.session.as_deref().cloned());
+    let holds = view.select(|detail: &SessionDetail| detail.holds.clone());
+    let waits = view.select(|detail: &SessionDetail| detail.waits.clone());
+    let own_znodes = view.select(|detail: &SessionDetail| detail.ephemerals.clone());
+    let sources = view.select(|detail: &SessionDetail| detail.sources.clone());
     let state = Memo::new(move |_| (view.is_ready(), session.with(Option::is_some)));
     let body = move || match state.get() {
         (false, _) => loading_state(view, 8),
@@ -42,19 +41,6 @@ pub(crate) fn session_page(id: String) -> AnyView {
         }
         .into_any(),
     };
-    let facts = move || {
-        session.read().as_ref().map(|session| {
-                let client_info = &session.client_info;
-                let operation = client_info.last_operation.clone();
-                view! {
-                    <span>{or_unknown(identity_name(session.identity.as_deref()))}</span>
-                    {client_info.client.clone().map(|client| view! { <span class="mono">{client.clone()} <CopyButton value=client what="address"/></span> })}
-                    {client_info.server.clone().map(|server| view! { <span class="mono">"→\u{a0}" {server}</span> })}
-                    {operation.map(|operation| view! { <span title="Last operation" class="mono">{operation}</span> })}
-                    {(client_info.connected == Some(false)).then(|| view! { <span class="warn" title=text::NOT_CONNECTED_HINT>"not connected"</span> })}
-                }
-            })
-    };
     // Not on the Waits page itself.
     let waits_link = move || {
         let route = router.route().filter(|route| route.page != Page::Waits)?;
@@ -63,14 +49,11 @@ pub(crate) fn session_page(id: String) -> AnyView {
         let href = route.link(Page::Waits).with("session", &session_id.to_string()).href();
         has_waits.then(|| view! { <a class="button small" href=href>{icon(Icon::WAITS)} "Show in Waits"</a> })
     };
-    let (title, label, value) = (id.clone(), id.clone(), id.clone());
+    let title = view! { <h1 class="path-title mono">{id.clone()} <CopyButton value=id.clone() what="session ID"/></h1> };
+    let facts = move || session.read().as_ref().map(client_facts);
     view! {
-        <section class="page scrolls" aria-label=label data-testid="session-page" data-session=id>
-            {detail_head(
-                view! { <h1 class="path-title mono">{title} <CopyButton value=value what="session ID"/></h1> },
-                dynamic(waits_link),
-                dynamic(facts),
-            )}
+        <section class="page scrolls" aria-label=id.clone() data-testid="session-page" data-session=id.clone()>
+            {detail_head(title, dynamic(waits_link), dynamic(facts))}
             <div class="body session-body">
                 {dynamic(body)}
                 {section("Data source", (), dynamic(move || state.get().0.then(|| data_sources(&sources.read()))))}
@@ -78,6 +61,17 @@ pub(crate) fn session_page(id: String) -> AnyView {
         </section>
     }
     .into_any()
+}
+
+fn client_facts(session: &Session) -> impl IntoView + use<> {
+    let ClientInfo { client, server, last_operation, connected, .. } = session.client_info.clone();
+    view! {
+        <span>{or_unknown(identity_name(session.identity.as_deref()))}</span>
+        {client.map(|client| view! { <span class="mono">{client.clone()} <CopyButton value=client what="address"/></span> })}
+        {server.map(|server| view! { <span class="mono">"→\u{a0}" {server}</span> })}
+        {last_operation.map(|operation| view! { <span title="Last operation" class="mono">{operation}</span> })}
+        {(connected == Some(false)).then(|| view! { <span class="warn" title=text::NOT_CONNECTED_HINT>"not connected"</span> })}
+    }
 }
 
 fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
