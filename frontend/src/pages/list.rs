@@ -95,51 +95,44 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
 ) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, limit, query } = data;
-    let List { class, title, filter, columns, keys, empty_state, .. } = list;
+    let List { class, title, row_testid, filter, columns, keys, find, page, row_class, empty_state } = list;
     let loaded = Memo::new(move |_| view.read(keys));
     let keys = Memo::new(move |_| loaded.read().as_ref().map(|(keys, _)| keys.clone()).unwrap_or_default());
     let total = Memo::new(move |_| loaded.read().as_ref().map(|(_, total)| *total));
     let ready = Memo::new(move |_| view.is_ready());
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || view.source());
-    load_more_rows(
-        limit,
-        move || handle.range.get().end,
-        move || (keys.with(Vec::len), total.get().unwrap_or(0)),
-    );
+    load_more_rows(limit, handle, move || (keys.with(Vec::len), total.get().unwrap_or(0)));
     let selected = Memo::new(move |_| {
         router.route().and_then(|route| route.page.parameter().map(|(_, value)| value.to_owned()))
     });
-    let row = {
-        let (find, page, row_class, testid) = (list.find, list.page, list.row_class, list.row_testid);
-        move |key: String, index: Signal<usize>| {
-            let wanted = key.clone();
-            let row = latest(move || view.read(|content: &C| find(content, &wanted)).flatten());
-            let page = page(key.clone());
-            let (path, session) = match &page {
-                Page::Session(id) => (None, Some(id.clone())),
-                _ => (Some(key.clone()), None),
-            };
-            let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
-            let class = move || {
-                let class = row.read().as_ref().map_or("", row_class);
-                if is_selected.get() { format!("row chosen {class}") } else { format!("row {class}") }
-            };
-            let open = StoredValue::new(page);
-            let open = move || router.open_beside(open.get_value());
-            view! {
-                <div
-                    {..row_attributes(testid, index, open)}
-                    class=class
-                    data-path=path
-                    data-session=session
-                    aria-selected=move || is_selected.get().to_string()
-                >
-                    {cells(columns, row)}
-                </div>
-            }
-            .into_any()
+    let row = move |key: String, index: Signal<usize>| {
+        let wanted = key.clone();
+        let row = latest(move || view.read(|content: &C| find(content, &wanted)).flatten());
+        let page = page(key.clone());
+        let (path, session) = match &page {
+            Page::Session(id) => (None, Some(id.clone())),
+            _ => (Some(key.clone()), None),
+        };
+        let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
+        let class = move || {
+            let class = row.read().as_ref().map_or("", row_class);
+            if is_selected.get() { format!("row chosen {class}") } else { format!("row {class}") }
+        };
+        let open = StoredValue::new(page);
+        let open = move || router.open_beside(open.get_value());
+        view! {
+            <div
+                {..row_attributes(row_testid, index, open)}
+                class=class
+                data-path=path
+                data-session=session
+                aria-selected=move || is_selected.get().to_string()
+            >
+                {cells(columns, row)}
+            </div>
         }
+        .into_any()
     };
     // Redraw the list only when this changes, not for each row.
     let state = Memo::new(move |_| (ready.get(), total.get() == Some(0), query.with(String::is_empty)));
@@ -184,10 +177,9 @@ pub(crate) fn detail_head(
     facts: impl IntoView + 'static,
 ) -> AnyView {
     let router = expect_context::<Router>();
-    let list_url = move || router.route().map(|route| route.list().href());
     view! {
         <header class="page-head">
-            <a class="back-link icon-button" href=list_url aria-label="Back to the list">{icon(Icon::BACK)}</a>
+            {back_link(router)}
             {title}
             <span class="spacer"></span>
             {buttons}
@@ -205,6 +197,12 @@ pub(crate) fn detail_head(
         </header>
     }
     .into_any()
+}
+
+pub(crate) fn back_link(router: Router) -> AnyView {
+    let href = move || router.route().map(|route| route.list().href());
+    view! { <a class="back-link icon-button" href=href aria-label="Back to the list">{icon(Icon::BACK)}</a> }
+        .into_any()
 }
 
 pub(crate) fn column_titles<R>(columns: &[Column<R>]) -> AnyView {
@@ -282,23 +280,24 @@ pub(crate) fn truncated_note(shown: usize, total: u32) -> Option<AnyView> {
         .then(|| view! { <p class="footnote">{text::shown_of(shown, total)}</p> }.into_any())
 }
 
+/// Raises the limit when the user scrolls near the end. `count` returns the loaded and the total number of rows.
 pub(crate) fn load_more_rows(
     limit: RwSignal<u32>,
-    end: impl Fn() -> usize + 'static,
+    handle: ListHandle,
     count: impl Fn() -> (usize, u32) + 'static,
 ) {
     Effect::new(move || {
         let (rows, total) = count();
-        let limit_before = limit.get_untracked();
-        if rows as u32 == limit_before && total > limit_before && end() + 50 > rows && limit_before < MAX_ROWS
-        {
-            limit.set((limit_before * 3).min(MAX_ROWS));
+        let current = limit.get_untracked();
+        let has_more = rows as u32 == current && total > current && current < MAX_ROWS;
+        if has_more && handle.range.get().end + 50 > rows {
+            limit.set((current * 3).min(MAX_ROWS));
         }
     });
 }
 
 /// The sort order, taken from the URL, and its control.
-pub(crate) fn sort_control<T, const N: usize>(orders: &'static [UrlOption<T>; N]) -> (Memo<T>, AnyView)
+pub(crate) fn sort_control<T>(orders: &'static [UrlOption<T>]) -> (Memo<T>, AnyView)
 where
     T: Copy + PartialEq + Send + Sync + 'static,
 {

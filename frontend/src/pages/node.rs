@@ -16,11 +16,12 @@ pub(crate) use self::export::export_dialog;
 use crate::api::ApiError;
 use crate::browser::latest_response;
 use crate::components::{
-    CopyButton, Icon, age, command_line_copies, dynamic, empty_state, error_state, icon, loading_state,
-    local_time, path_links, section,
+    CopyButton, Icon, age, command_line_copies, dynamic, empty_state, error_state, loading_state, local_time,
+    path_links, section,
 };
 use crate::format::{format_number, format_size};
 use crate::pages::events;
+use crate::pages::list::back_link;
 use crate::pages::node::editor::{Editor, edit_button, editor_section};
 use crate::router::{Page, Router};
 use crate::state::use_view;
@@ -77,7 +78,7 @@ pub(crate) fn node_panel(
     };
     view! {
         <header class="page-head">
-            <a class="back-link icon-button" href=move || router.route().map(|route| route.list().href()) aria-label="Back to the list">{icon(Icon::BACK)}</a>
+            {back_link(router)}
             <h1 class="path-title">{path_links(&path)}</h1>
             <span class="spacer"></span>
             {dynamic(export)}

@@ -54,7 +54,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let loaded = view.select(|detail: &QueueDetail| detail.items.len());
     let handle = ListHandle::new();
     let depth = move || queue.read().as_ref().map_or(0, |queue| queue.depth);
-    load_more_rows(limit, move || handle.range.get().end, move || (loaded.get(), depth()));
+    load_more_rows(limit, handle, move || (loaded.get(), depth()));
     // With a filter, load as many items as possible.
     Effect::new(move || {
         if !filter.read().is_empty() && limit.get_untracked() < MAX_ROWS {

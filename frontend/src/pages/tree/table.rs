@@ -62,7 +62,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let handle = ListHandle::new();
     let ordered = handle.stable_order(names, move || view.source());
     let count = Memo::new(move |_| ordered.read().keys.len());
-    load_more_rows(limit, move || handle.range.get().end, move || (names.with(Vec::len), total.get()));
+    load_more_rows(limit, handle, move || (names.with(Vec::len), total.get()));
 
     let row = move |name: String, index: Signal<usize>| {
         let path = join_path(&parent_path, &name);
