@@ -54,14 +54,12 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
         Some(Err(error)) => error_state("Audit entry not found", error.message()),
         Some(Ok(action)) => entry_body(&action).into_any(),
     };
-    let (value, label) = (id.clone(), id.clone());
+    let title = view! { <h1 class="path-title">{dynamic(title)}</h1> };
+    let id_with_copy =
+        view! { <span class="mono">{id.clone()} <CopyButton value=id.clone() what="entry ID"/></span> };
     view! {
-        <section class="page scrolls" aria-label=label data-testid="entry-page" data-id=id>
-            {detail_head(
-                view! { <h1 class="path-title">{title}</h1> },
-                (),
-                view! { <span class="mono">{value.clone()} <CopyButton value=value what="entry ID"/></span> },
-            )}
+        <section class="page scrolls" aria-label=id.clone() data-testid="entry-page" data-id=id.clone()>
+            {detail_head(title, (), id_with_copy)}
             <div class="body entry-body">{dynamic(body)}</div>
         </section>
     }

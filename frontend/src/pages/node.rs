@@ -68,7 +68,7 @@ pub(crate) fn node_panel(
         None => loading_state(view, 8),
         Some(false) => empty_state(Icon::TREE, "Znode not found", text::NO_NODE_BODY),
         Some(true) => view! {
-            {recognised_links(node)}
+            {dynamic(move || node.read().as_ref().map(|node| recognised_links(router, node)))}
             {children_table(directory.clone())}
             {data::data_section(node, fetched, load_rest, edit_button(editor, load_rest))}
             {section("Stat", (), dynamic(move || stat.get().map(|stat| stat_table(&stat))))}
@@ -95,30 +95,25 @@ pub(crate) fn node_panel(
     .into_any()
 }
 
-fn recognised_links(node: Memo<Option<Node>>) -> impl IntoView {
-    let router = expect_context::<Router>();
+fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
     let page = |path: &ZnodePath, is_queue: bool| {
         if is_queue { Page::Queue(path.to_string()) } else { Page::Lock(path.to_string()) }
     };
-    move || {
-        let node = node.read();
-        let node = node.as_ref()?;
-        let own_recipe = node.recipe.as_ref().map(|recipe| {
-            let is_queue = node.part_of.as_ref().is_some_and(|part| part.queue && part.path == node.path);
-            let href = router.href(page(&node.path, is_queue));
-            view! { <p><a class="link" href=href>{format!("Recognised as {recipe}")}</a></p> }
-        });
-        let parent_recipe = node.part_of.as_ref().filter(|part| part.path != node.path).map(|part| {
-            let label = if part.queue { "Part of the queue " } else { "Part of the lock " };
-            let href = router.href(page(&part.path, part.queue));
-            view! {
-                <p class="soft">
-                    {label} <a class="link mono" href=href>{part.path.to_string()}</a> " · " {part.recipe.to_string()}
-                </p>
-            }
-        });
-        Some(view! { {own_recipe} {parent_recipe} })
-    }
+    let own_recipe = node.recipe.as_ref().map(|recipe| {
+        let is_queue = node.part_of.as_ref().is_some_and(|part| part.queue && part.path == node.path);
+        let href = router.href(page(&node.path, is_queue));
+        view! { <p><a class="link" href=href>{format!("Recognised as {recipe}")}</a></p> }
+    });
+    let parent_recipe = node.part_of.as_ref().filter(|part| part.path != node.path).map(|part| {
+        let label = if part.queue { "Part of the queue " } else { "Part of the lock " };
+        let href = router.href(page(&part.path, part.queue));
+        view! {
+            <p class="soft">
+                {label} <a class="link mono" href=href>{part.path.to_string()}</a> " · " {part.recipe.to_string()}
+            </p>
+        }
+    });
+    view! { {own_recipe} {parent_recipe} }
 }
 
 fn stat_table(stat: &Stat) -> impl IntoView + use<> {

@@ -58,7 +58,7 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
     view! {
         <details class="holder-remedies" data-testid="ladder" data-path=path.clone() open=open>
             <summary title=path.clone()>
-                <span class="strong">{move || name.get()}</span>
+                <span class="strong">{dynamic(move || name.get())}</span>
                 <span class="mono soft">{path_suffix(&path)}</span>
             </summary>
             <ol class="remedies" aria-label=move || format!("Options for {}, safest first", name.get().unwrap_or_default())>{rows}</ol>

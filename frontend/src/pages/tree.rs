@@ -115,7 +115,7 @@ pub(crate) fn Tree() -> impl IntoView {
             </section>
             <section class="page scrolls" aria-label="Znode">{dynamic(panel)}</section>
         </div>
-        {dialog}
+        {dynamic(dialog)}
     }
 }
 

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Action, Bytes, QueueKind};
 
-use crate::components::{guarded_button, input_dialog, segmented_control};
+use crate::components::{dynamic, guarded_button, input_dialog, segmented_control};
 use crate::format::{Draft, Encoding};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::parse_local_time;
@@ -17,7 +17,7 @@ pub(crate) fn put_button(context: QueueContext) -> impl IntoView {
 }
 
 pub(crate) fn put_dialog(context: QueueContext) -> impl IntoView {
-    move || context.put_dialog_open.get().then(|| untrack(|| put_form(context)))
+    dynamic(move || context.put_dialog_open.get().then(|| untrack(|| put_form(context))))
 }
 
 fn put_form(context: QueueContext) -> AnyView {

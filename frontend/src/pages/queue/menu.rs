@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{DeadLetter, Due, GiveBack, QueueEnd, Requeue, ReturnPosition};
 use zooscope_protocol::{Action, Item, Target, Timestamp};
 
-use crate::components::{Icon, dialog_head, icon, menu_choice, modal, name_text};
+use crate::components::{Icon, dialog_head, dynamic, icon, menu_choice, modal, name_text};
 use crate::pages::queue::context::QueueContext;
 use crate::state::{Reviews, expected_item};
 use crate::text;
@@ -30,7 +30,7 @@ pub(crate) fn menu_button(context: QueueContext, name: String) -> impl IntoView 
 }
 
 pub(crate) fn item_menu(context: QueueContext) -> impl IntoView {
-    move || context.menu_item.get().map(|name| untrack(|| menu_dialog(context, name)))
+    dynamic(move || context.menu_item.get().map(|name| untrack(|| menu_dialog(context, name))))
 }
 
 /// Test ID, permission and label.

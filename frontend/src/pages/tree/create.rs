@@ -73,7 +73,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
             />
         </label>
         {segmented_control("Type", modes, move || mode.get(), move |chosen| mode.set(chosen))}
-        <p class="soft">{explanation}</p>
+        <p class="soft">{dynamic(explanation)}</p>
         {dynamic(lifetime_field)}
         <label>
             <span>"Data"</span>
