@@ -9,7 +9,7 @@ use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitGraph, WaitNode};
 
 use crate::browser::has_modifier;
-use crate::components::{Icon, dynamic, icon_button, keyed_rows, latest, track_drag};
+use crate::components::{Icon, dynamic, icon_button, keyed_rows, latest, track_drag, when};
 use crate::format::{identity_name, short_session};
 use crate::router::Router;
 use crate::text;
@@ -23,11 +23,12 @@ use crate::wait_graph::{
 const MIN_INITIAL_SCALE: f64 = 0.85;
 const ZOOM_FACTOR: f64 = 1.25;
 const MAX_HEIGHT: f64 = 520.0;
-/// For session names and lock names.
-const MAX_LABEL_LENGTHS: (usize, usize) = (17, 18);
+const MAX_SESSION_NAME_CHARS: usize = 17;
+const MAX_LOCK_NAME_CHARS: usize = 18;
 
 #[derive(Clone, Copy)]
 struct GraphView {
+    router: Router,
     waits: Memo<WaitGraph>,
     diagram: Memo<Diagram>,
     layout: Memo<Layout>,
@@ -78,12 +79,12 @@ impl GraphView {
         }
     }
 
-    fn activate(self, router: Router, key: &Node) {
+    fn activate(self, key: &Node) {
         match key.session() {
             Some(session) if self.selected.get_untracked() == Some(session) => {
-                router.set_query("session", "");
+                self.router.set_query("session", "");
             }
-            Some(session) => router.set_query("session", &session.to_string()),
+            Some(session) => self.router.set_query("session", &session.to_string()),
             None => {
                 // The group disappears. Focus its first session instead.
                 let first = self.diagram.with_untracked(|diagram| diagram.groups.get(key)?.first().copied());
@@ -97,10 +98,9 @@ impl GraphView {
 
 /// Selecting a session adds it to the URL.
 pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<String>>) -> impl IntoView {
-    let router = expect_context::<Router>();
     let selected = Memo::new(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
-    let open = RwSignal::new(BTreeSet::new());
-    let diagram = Memo::new(move |_| build_diagram(&waits.read(), &open.read(), selected.get()));
+    let expanded = RwSignal::new(BTreeSet::new());
+    let diagram = Memo::new(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
     let layout =
         Memo::new(move |before: Option<&Layout>| diagram.with(|diagram| compute_layout(diagram, before)));
     let highlighted = Memo::new(move |_| {
@@ -108,12 +108,13 @@ pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<Stri
         diagram.with(|diagram| diagram.nodes.contains(&key).then(|| transitive_waiters(diagram, &key)))
     });
     let graph = GraphView {
+        router: expect_context(),
         waits,
         diagram,
         layout,
         highlighted,
         selected,
-        expanded: open,
+        expanded,
         pan_zoom: RwSignal::new(PanZoom::IDENTITY),
         focused: RwSignal::new(None),
         dragged: StoredValue::new(false),
@@ -135,7 +136,7 @@ pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<Stri
         }
     });
     let nodes = move || diagram.read().nodes.clone();
-    let lines = move || diagram.read().edges.clone();
+    let edges = move || diagram.read().edges.clone();
     let height = move || {
         let diagram = layout.with(diagram_size).1 * graph.pan_zoom.get().scale;
         format!("{}px", diagram.clamp(140.0, MAX_HEIGHT))
@@ -144,14 +145,16 @@ pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<Stri
         let pan_zoom = graph.pan_zoom.get();
         format!("translate({} {}) scale({})", pan_zoom.x, pan_zoom.y, pan_zoom.scale)
     };
-    let is_open = move || !open.read().is_empty();
+    let collapse_button = move || {
+        view! { <button type="button" class="button small" on:click=move |_| expanded.write().clear()>"Collapse groups"</button> }
+    };
     view! {
         <section class="graph" data-testid="wait-graph">
             <div
                 class="graph-window"
                 node_ref=graph.viewport
                 style:height=height
-                on:keydown=move |event| handle_key(graph, router, &event)
+                on:keydown=move |event| handle_key(graph, &event)
                 on:wheel=move |event| handle_wheel(graph, &event)
                 on:pointerdown=move |event| handle_drag(graph, &event)
             >
@@ -165,8 +168,8 @@ pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<Stri
                         </marker>
                     </defs>
                     <g transform=transform>
-                        {keyed_rows(lines, move |edge, _| edge_view(graph, edge))}
-                        {keyed_rows(nodes, move |key, _| node_view(graph, router, key))}
+                        {keyed_rows(edges, move |edge, _| edge_view(graph, edge))}
+                        {keyed_rows(nodes, move |key, _| node_view(graph, key))}
                     </g>
                 </svg>
             </div>
@@ -182,17 +185,15 @@ pub(crate) fn wait_graph_view(waits: Memo<WaitGraph>, selected: Memo<Option<Stri
             <div class="graph-tools">
                 {icon_button("Zoom out", Icon::MINUS, None, move || graph.zoom(1.0 / ZOOM_FACTOR))}
                 {icon_button("Zoom in", Icon::PLUS, None, move || graph.zoom(ZOOM_FACTOR))}
-                {icon_button("Fit to view", Icon::FIT, None, move || graph.fit(0.2))}
-                {dynamic(move || is_open().then(|| view! {
-                    <button type="button" class="button small" on:click=move |_| open.set(BTreeSet::new())>"Collapse groups"</button>
-                }))}
+                {icon_button("Fit to view", Icon::FIT, None, move || graph.fit(PanZoom::MIN_SCALE))}
+                {when(move || !expanded.read().is_empty(), collapse_button)}
             </div>
             </div>
         </section>
     }
 }
 
-fn node_view(graph: GraphView, router: Router, key: Node) -> AnyView {
+fn node_view(graph: GraphView, key: Node) -> AnyView {
     let session = key.session();
     let key = StoredValue::new(key);
     let cell = latest(move || graph.layout.read().cells.get(&*key.read_value()).copied());
@@ -223,7 +224,7 @@ fn node_view(graph: GraphView, router: Router, key: Node) -> AnyView {
     });
     let count = move || graph.diagram.read().groups.get(&*key.read_value()).map_or(0, Vec::len);
     let name = move || match info.get() {
-        Some(node) => truncate_middle(&node_name(&node), MAX_LABEL_LENGTHS.0),
+        Some(node) => truncate_middle(&node_name(&node), MAX_SESSION_NAME_CHARS),
         None => text::more(count()),
     };
     let second_line = move || {
@@ -293,7 +294,7 @@ fn node_view(graph: GraphView, router: Router, key: Node) -> AnyView {
             data-session=session.map(|session| session.to_string())
             on:click=move |_| {
                 if !graph.dragged.get_value() {
-                    graph.activate(router, &key.get_value());
+                    graph.activate(&key.get_value());
                 }
             }
             on:focus=move |_| graph.focused.set(Some(key.get_value()))
@@ -310,20 +311,20 @@ fn node_view(graph: GraphView, router: Router, key: Node) -> AnyView {
 }
 
 fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
-    let (from, to, own_key) = (edge.from.clone(), edge.to.clone(), edge.clone());
+    let (held, any) = (edge.held, edge.any);
+    let (from, to) = (edge.from.session(), edge.to.session());
+    let edge = StoredValue::new(edge);
     let line = latest(move || {
-        let layout = graph.layout.read();
-        let (blocker, waiter) = (layout.cells.get(&from)?, layout.cells.get(&to)?);
-        Some(edge_path(*blocker, *waiter, layout.back_edges.contains(&own_key)))
+        let (layout, edge) = (graph.layout.read(), edge.read_value());
+        let (blocker, waiter) = (layout.cells.get(&edge.from)?, layout.cells.get(&edge.to)?);
+        Some(edge_path(*blocker, *waiter, layout.back_edges.contains(&edge)))
     });
     let line_path = move || line.get().unwrap_or_default().0;
     let label_position = move || line.get().unwrap_or_default().1;
-    let (from, to) = (edge.from.clone(), edge.to.clone());
     let is_dimmed = Memo::new(move |_| {
-        let highlighted = graph.highlighted.read();
-        highlighted.as_ref().is_some_and(|nodes| !(nodes.contains(&from) && nodes.contains(&to)))
+        let (highlighted, edge) = (graph.highlighted.read(), edge.read_value());
+        highlighted.as_ref().is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))
     });
-    let (from, to) = (edge.from.session(), edge.to.session());
     let in_deadlock = Memo::new(move |_| {
         let is_deadlocked = |session: Option<SessionId>| {
             graph.waits.read().sessions.iter().any(|node| Some(node.session) == session && node.deadlocked)
@@ -331,41 +332,38 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
         is_deadlocked(from) && is_deadlocked(to)
     });
     // Name the lock only at the first edge of a queue.
-    let (blocker, lock) = (edge.from.clone(), edge.lock.clone());
-    let named = Memo::new(move |_| {
-        let is_behind = |other: &Edge| other.to == blocker && other.lock == lock;
-        edge.held || !graph.diagram.read().edges.iter().any(is_behind)
-    });
-    let lock = edge.lock.clone();
+    let has_label = move || {
+        let edge = edge.read_value();
+        let is_ahead = |other: &Edge| other.to == edge.from && other.lock == edge.lock;
+        held || !graph.diagram.read().edges.iter().any(is_ahead)
+    };
     let label = move || {
-        named.get().then(|| {
-            let end = lock.rsplit('/').next().unwrap_or_default().to_owned();
-            let any = if edge.any { " (any)" } else { "" };
-            let lock_path = lock.clone();
-            view! {
-                <text class="line-label" x=move || label_position().0.to_string() y=move || label_position().1.to_string() text-anchor="middle">
-                    <title>{lock_path}</title>
-                    {truncate_middle(&end, MAX_LABEL_LENGTHS.1)} {any}
-                </text>
-            }
-        })
+        let lock = edge.read_value().lock.clone();
+        let name = truncate_middle(lock.rsplit('/').next().unwrap_or_default(), MAX_LOCK_NAME_CHARS);
+        let suffix = if any { " (any)" } else { "" };
+        view! {
+            <text class="line-label" x=move || label_position().0.to_string() y=move || label_position().1.to_string() text-anchor="middle">
+                <title>{lock}</title>
+                {name} {suffix}
+            </text>
+        }
     };
     view! {
         <g class="wait-edge" class:dim=is_dimmed class:critical=in_deadlock>
             <path
                 class="wait-line"
-                class:line=!edge.held
-                class:any=edge.any
+                class:line=!held
+                class:any=any
                 d=line_path
                 marker-end=move || if in_deadlock.get() { "url(#arrow-critical)" } else { "url(#arrow)" }
             ></path>
-            {dynamic(label)}
+            {when(has_label, label)}
         </g>
     }
     .into_any()
 }
 
-fn handle_key(graph: GraphView, router: Router, event: &web_sys::KeyboardEvent) {
+fn handle_key(graph: GraphView, event: &web_sys::KeyboardEvent) {
     if has_modifier(event) {
         return;
     }
@@ -388,10 +386,10 @@ fn handle_key(graph: GraphView, router: Router, event: &web_sys::KeyboardEvent) 
         "ArrowDown" => focus_neighbour(Direction::Down),
         "+" | "=" => graph.zoom(ZOOM_FACTOR),
         "-" => graph.zoom(1.0 / ZOOM_FACTOR),
-        "0" => graph.fit(0.2),
+        "0" => graph.fit(PanZoom::MIN_SCALE),
         "Enter" | " " => {
             if let Some(key) = graph.focused.get_untracked() {
-                graph.activate(router, &key);
+                graph.activate(&key);
             }
         }
         _ => return,

@@ -57,7 +57,8 @@ pub struct PanZoom {
 }
 
 impl PanZoom {
-    const SCALE_RANGE: (f64, f64) = (0.2, 2.0);
+    pub const MIN_SCALE: f64 = 0.2;
+    const MAX_SCALE: f64 = 2.0;
 
     pub const IDENTITY: Self = Self { x: 0.0, y: 0.0, scale: 1.0 };
 
@@ -74,7 +75,7 @@ impl PanZoom {
 
     /// Keeps `point` of the window in place.
     pub fn zoomed(self, factor: f64, point: (f64, f64)) -> Self {
-        let scale = (self.scale * factor).clamp(Self::SCALE_RANGE.0, Self::SCALE_RANGE.1);
+        let scale = (self.scale * factor).clamp(Self::MIN_SCALE, Self::MAX_SCALE);
         let ratio = scale / self.scale;
         Self { x: point.0 - (point.0 - self.x) * ratio, y: point.1 - (point.1 - self.y) * ratio, scale }
     }
