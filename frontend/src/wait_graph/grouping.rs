@@ -13,8 +13,8 @@ const MIN_GROUP_SIZE: usize = 2;
 
 type EdgesBySession<'a> = HashMap<SessionId, Vec<&'a WaitEdge>>;
 
-/// Groups in `open` are expanded. The selected session and those in a deadlock are always visible.
-pub fn build_diagram(graph: &WaitGraph, open: &BTreeSet<Node>, selected: Option<SessionId>) -> Diagram {
+/// Only the groups in `expanded` are expanded. Selected and deadlocked sessions are always visible.
+pub fn build_diagram(graph: &WaitGraph, expanded: &BTreeSet<Node>, selected: Option<SessionId>) -> Diagram {
     let deadlocked = graph.sessions.iter().filter(|node| node.deadlocked).map(|node| node.session);
     let mut grouping =
         Grouping { pinned: deadlocked.clone().chain(selected).collect(), ..Grouping::default() };
@@ -26,7 +26,7 @@ pub fn build_diagram(graph: &WaitGraph, open: &BTreeSet<Node>, selected: Option<
     grouping.group_leaves(graph);
 
     let shown_node = |session: SessionId| match grouping.group_of.get(&session) {
-        Some(key) if !open.contains(key) => key.clone(),
+        Some(group) if !expanded.contains(group) => group.clone(),
         _ => Node::Session(session),
     };
     let mut diagram = Diagram { deadlocked: deadlocked.map(Node::Session).collect(), ..Diagram::default() };
@@ -84,12 +84,12 @@ impl<'a> Grouping<'a> {
         });
         for head in heads {
             let mut members = Vec::new();
-            let mut at = head.waiter;
+            let mut session = head.waiter;
             let mut seen = BTreeSet::new();
-            while let Some((_, after)) = self.chain_link(at).filter(|_| seen.insert(at)) {
-                members.push(at);
+            while let Some((_, after)) = self.chain_link(session).filter(|_| seen.insert(session)) {
+                members.push(session);
                 let Some(after) = after else { break };
-                at = after.waiter;
+                session = after.waiter;
             }
             self.add_group(&members, &Node::Group(head.blocker, head.lock.to_string()));
         }
@@ -119,13 +119,13 @@ impl<'a> Grouping<'a> {
         }
     }
 
-    fn add_group(&mut self, sessions: &[SessionId], key: &Node) {
+    fn add_group(&mut self, sessions: &[SessionId], group: &Node) {
         let rest = sessions.get(MAX_VISIBLE..).unwrap_or_default();
         // A pinned session keeps the whole group open.
         if rest.len() < MIN_GROUP_SIZE || rest.iter().any(|session| self.pinned.contains(session)) {
             return;
         }
-        self.group_of.extend(rest.iter().map(|session| (*session, key.clone())));
+        self.group_of.extend(rest.iter().map(|session| (*session, group.clone())));
     }
 }
 
@@ -139,13 +139,17 @@ mod tests {
         graph_of_edges(&edges)
     }
 
+    fn collapsed(graph: &WaitGraph) -> Diagram {
+        build_diagram(graph, &BTreeSet::new(), None)
+    }
+
     fn visible_sessions(diagram: &Diagram) -> Vec<i64> {
         diagram.nodes.iter().filter_map(|key| key.session().map(|session| session.0)).collect()
     }
 
     #[test]
     fn long_chain_is_grouped() {
-        let diagram = build_diagram(&chain(20), &BTreeSet::new(), None);
+        let diagram = collapsed(&chain(20));
         assert_eq!(visible_sessions(&diagram), [0, 1, 2, 3]);
         let key = Node::Group(SessionId(0), "/locks/a".to_owned());
         assert_eq!(diagram.groups[&key].len(), 17);
@@ -155,7 +159,7 @@ mod tests {
 
     #[test]
     fn short_chain_is_not_grouped() {
-        assert_eq!(build_diagram(&chain(4), &BTreeSet::new(), None).nodes.len(), 5);
+        assert_eq!(collapsed(&chain(4)).nodes.len(), 5);
     }
 
     #[test]
@@ -169,7 +173,7 @@ mod tests {
     fn chain_ends_at_holder_of_another_lock() {
         let mut edges: Vec<_> = (1..=10).map(|at| (at, at - 1, "a")).collect();
         edges.push((50, 5, "b"));
-        let diagram = build_diagram(&graph_of_edges(&edges), &BTreeSet::new(), None);
+        let diagram = collapsed(&graph_of_edges(&edges));
         assert!(visible_sessions(&diagram).contains(&5));
         assert!(diagram.groups.keys().any(|key| *key == Node::Group(SessionId(5), "/locks/a".to_owned())));
     }
@@ -177,7 +181,7 @@ mod tests {
     #[test]
     fn many_waiters_are_grouped() {
         let edges: Vec<_> = (1..=30).map(|at| (at, 0, "a")).collect();
-        let diagram = build_diagram(&graph_of_edges(&edges), &BTreeSet::new(), None);
+        let diagram = collapsed(&graph_of_edges(&edges));
         assert_eq!(visible_sessions(&diagram), [0, 1, 2, 3]);
         assert_eq!(diagram.edges.len(), 4);
     }
@@ -185,11 +189,11 @@ mod tests {
     #[test]
     fn deadlock_is_never_grouped() {
         let mut cycle = graph_of_edges(&(0..12).map(|at| (at, (at + 11) % 12, "a")).collect::<Vec<_>>());
-        assert_eq!(build_diagram(&cycle, &BTreeSet::new(), None).nodes.len(), 12);
+        assert_eq!(collapsed(&cycle).nodes.len(), 12);
         for node in &mut cycle.sessions {
             node.deadlocked = true;
         }
-        assert_eq!(build_diagram(&cycle, &BTreeSet::new(), None).nodes.len(), 12);
+        assert_eq!(collapsed(&cycle).nodes.len(), 12);
     }
 
     #[test]
@@ -199,9 +203,6 @@ mod tests {
         let before = graph_of_edges(&edges);
         edges.reverse();
         let after = graph_of_edges(&edges);
-        assert_eq!(
-            build_diagram(&before, &BTreeSet::new(), None),
-            build_diagram(&after, &BTreeSet::new(), None)
-        );
+        assert_eq!(collapsed(&before), collapsed(&after));
     }
 }

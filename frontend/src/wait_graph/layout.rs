@@ -6,31 +6,31 @@ use crate::wait_graph::{Cell, Diagram, Edge, Layout, Node, OutgoingEdges};
 
 /// Nodes of the previous layout keep their row if possible.
 pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
-    let next = diagram.outgoing_edges();
-    let (order, sorted, back_edges) = depth_first(diagram, &next);
-    let column = columns(&sorted, &next, &back_edges);
+    let outgoing = diagram.outgoing_edges();
+    let (preorder, topological, back_edges) = depth_first(diagram, &outgoing);
+    let column = columns(&topological, &outgoing, &back_edges);
 
     let mut grid = Grid::default();
     // Place known nodes first, so that new ones don't move them. Start again if most cells are empty.
     let is_dense = |previous: &&Layout| previous.rows <= 2 * diagram.nodes.len().max(4);
     if let Some(previous) = previous.filter(is_dense) {
-        for key in &order {
-            if let Some(cell) = previous.cells.get(*key) {
-                grid.place(key, Cell { column: column[*key], row: cell.row });
+        for node in &preorder {
+            if let Some(cell) = previous.cells.get(*node) {
+                grid.place(node, Cell { column: column[*node], row: cell.row });
             }
         }
     }
     let mut blocker: HashMap<&Node, &Node> = HashMap::new();
-    for key in &order {
-        for edge in next.get(*key).into_iter().flatten().filter(|edge| !back_edges.contains(**edge)) {
-            blocker.entry(&edge.to).or_insert(key);
+    for node in &preorder {
+        for edge in outgoing.get(*node).into_iter().flatten().filter(|edge| !back_edges.contains(**edge)) {
+            blocker.entry(&edge.to).or_insert(node);
         }
     }
-    for key in &order {
-        if !grid.cells.contains_key(*key) {
+    for node in &preorder {
+        if !grid.cells.contains_key(*node) {
             let blocker_row =
-                blocker.get(*key).and_then(|blocker| grid.cells.get(*blocker)).map(|cell| cell.row);
-            grid.place_new(key, column[*key], blocker_row);
+                blocker.get(*node).and_then(|blocker| grid.cells.get(*blocker)).map(|cell| cell.row);
+            grid.place_new(node, column[*node], blocker_row);
         }
     }
     let size = |read: fn(&Cell) -> usize| grid.cells.values().map(|cell| read(cell) + 1).max().unwrap_or(0);
@@ -45,54 +45,54 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
 /// Returns the nodes in preorder and in topological order, and the back edges.
 fn depth_first<'a>(
     diagram: &'a Diagram,
-    next: &OutgoingEdges<'a>,
+    outgoing: &OutgoingEdges<'a>,
 ) -> (Vec<&'a Node>, Vec<&'a Node>, BTreeSet<&'a Edge>) {
-    let (mut order, mut sorted) = (Vec::new(), Vec::new());
+    let (mut preorder, mut topological) = (Vec::new(), Vec::new());
     let mut back_edges = BTreeSet::new();
-    let mut open: HashSet<&Node> = HashSet::new();
+    let mut on_path: HashSet<&Node> = HashSet::new();
     let mut seen: HashSet<&Node> = HashSet::new();
     // Start a cycle at its smallest session, so that the layout is stable.
-    let mut rest: Vec<&Node> = diagram.nodes.iter().collect();
-    rest.sort();
+    let mut by_session: Vec<&Node> = diagram.nodes.iter().collect();
+    by_session.sort();
     let mut stack: Vec<(&Node, usize)> = Vec::new();
-    let first = diagram.deadlocked.iter().filter(|key| diagram.nodes.contains(key));
-    for start in first.chain(diagram.roots()).chain(rest) {
+    let first = diagram.deadlocked.iter().filter(|node| diagram.nodes.contains(node));
+    for start in first.chain(diagram.roots()).chain(by_session) {
         if !seen.insert(start) {
             continue;
         }
-        order.push(start);
-        open.insert(start);
+        preorder.push(start);
+        on_path.insert(start);
         stack.push((start, 0));
-        while let Some((key, at)) = stack.pop() {
-            let Some(edge) = next.get(key).and_then(|edges| edges.get(at)) else {
-                open.remove(key);
-                sorted.push(key);
+        while let Some((node, edge_index)) = stack.pop() {
+            let Some(edge) = outgoing.get(node).and_then(|edges| edges.get(edge_index)) else {
+                on_path.remove(node);
+                topological.push(node);
                 continue;
             };
-            stack.push((key, at + 1));
-            if open.contains(&edge.to) {
+            stack.push((node, edge_index + 1));
+            if on_path.contains(&edge.to) {
                 back_edges.insert(*edge);
             } else if seen.insert(&edge.to) {
-                order.push(&edge.to);
-                open.insert(&edge.to);
+                preorder.push(&edge.to);
+                on_path.insert(&edge.to);
                 stack.push((&edge.to, 0));
             }
         }
     }
-    sorted.reverse();
-    (order, sorted, back_edges)
+    topological.reverse();
+    (preorder, topological, back_edges)
 }
 
 /// Each node is one column to the right of its last blocker.
 fn columns<'a>(
-    sorted: &[&'a Node],
-    next: &OutgoingEdges<'a>,
+    topological: &[&'a Node],
+    outgoing: &OutgoingEdges<'a>,
     back_edges: &BTreeSet<&Edge>,
 ) -> HashMap<&'a Node, usize> {
     let mut columns: HashMap<&Node, usize> = HashMap::new();
-    for key in sorted {
-        let own_column = *columns.entry(key).or_default();
-        for edge in next.get(key).into_iter().flatten().filter(|edge| !back_edges.contains(**edge)) {
+    for node in topological {
+        let own_column = *columns.entry(node).or_default();
+        for edge in outgoing.get(node).into_iter().flatten().filter(|edge| !back_edges.contains(**edge)) {
             let column = columns.entry(&edge.to).or_default();
             *column = (*column).max(own_column + 1);
         }
@@ -109,22 +109,22 @@ struct Grid {
 }
 
 impl Grid {
-    fn place(&mut self, key: &Node, cell: Cell) {
+    fn place(&mut self, node: &Node, cell: Cell) {
         if self.occupied.insert(cell) {
             if self.last_column.len() <= cell.row {
                 self.last_column.resize(cell.row + 1, None);
             }
             self.last_column[cell.row] = self.last_column[cell.row].max(Some(cell.column));
-            self.cells.insert(key.clone(), cell);
+            self.cells.insert(node.clone(), cell);
         }
     }
 
     /// Uses the first row, starting at the blocker's, that is empty from `column` on.
-    fn place_new(&mut self, key: &Node, column: usize, blocker_row: Option<usize>) {
+    fn place_new(&mut self, node: &Node, column: usize, blocker_row: Option<usize>) {
         let first = blocker_row.unwrap_or(0);
         let is_used = |row: &usize| self.last_column.get(*row).is_some_and(|last| *last >= Some(column));
         let row = first + (first..).take_while(is_used).count();
-        self.place(key, Cell { column, row });
+        self.place(node, Cell { column, row });
     }
 }
 
@@ -136,23 +136,23 @@ pub enum Direction {
     Down,
 }
 
-/// All nodes that wait for `key`, directly or indirectly, and `key` itself.
-pub fn transitive_waiters(diagram: &Diagram, key: &Node) -> BTreeSet<Node> {
-    let next = diagram.outgoing_edges();
-    let mut found = BTreeSet::from([key.clone()]);
-    let mut open = vec![key];
-    while let Some(at) = open.pop() {
-        for edge in next.get(at).into_iter().flatten() {
+/// All nodes that wait for `node`, directly or indirectly, and `node` itself.
+pub fn transitive_waiters(diagram: &Diagram, node: &Node) -> BTreeSet<Node> {
+    let outgoing = diagram.outgoing_edges();
+    let mut found = BTreeSet::from([node.clone()]);
+    let mut pending = vec![node];
+    while let Some(blocker) = pending.pop() {
+        for edge in outgoing.get(blocker).into_iter().flatten() {
             if found.insert(edge.to.clone()) {
-                open.push(&edge.to);
+                pending.push(&edge.to);
             }
         }
     }
     found
 }
 
-pub fn nearest_node(layout: &Layout, key: &Node, direction: Direction) -> Option<Node> {
-    let current = *layout.cells.get(key)?;
+pub fn nearest_node(layout: &Layout, node: &Node, direction: Direction) -> Option<Node> {
+    let current = *layout.cells.get(node)?;
     let distance = |cell: &Cell| {
         let (column, row) = (cell.column.abs_diff(current.column), cell.row.abs_diff(current.row));
         match direction {
@@ -163,13 +163,12 @@ pub fn nearest_node(layout: &Layout, key: &Node, direction: Direction) -> Option
             _ => None,
         }
     };
-    let candidates = layout.cells.iter().filter_map(|(key, cell)| Some((distance(cell)?, *cell, key)));
-    candidates.min().map(|(_, _, key)| key.clone())
+    let candidates = layout.cells.iter().filter_map(|(node, cell)| Some((distance(cell)?, *cell, node)));
+    candidates.min().map(|(_, _, node)| node.clone())
 }
 
 #[cfg(test)]
 mod tests {
-
     use zooscope_protocol::SessionId;
 
     use super::*;
