@@ -40,15 +40,23 @@ pub(crate) fn SignIn() -> impl IntoView {
         }
         method.with(|method| match method {
             None => skeleton(3),
-            Some(Err(error)) => unavailable("The console does not answer", &error.message(), load_method),
+            Some(Err(error)) => {
+                unavailable("The console does not answer", &error.message(), "Try again", load_method)
+            }
             Some(Ok(method)) => match (method.mode, &method.start) {
                 (AuthMode::Oidc, Some(start)) => provider_link(start),
-                (AuthMode::Proxy, _) => {
-                    unavailable("Not signed in by the proxy", text::SIGN_IN_PROXY_BODY, load_method)
-                }
-                (AuthMode::None, _) => {
-                    unavailable("Sign-in is disabled", text::SIGN_IN_NONE_BODY, leave_sign_in_page)
-                }
+                (AuthMode::Proxy, _) => unavailable(
+                    "Not signed in by the proxy",
+                    text::SIGN_IN_PROXY_BODY,
+                    "Try again",
+                    load_method,
+                ),
+                (AuthMode::None, _) => unavailable(
+                    "Sign-in is disabled",
+                    text::SIGN_IN_NONE_BODY,
+                    "Open console",
+                    leave_sign_in_page,
+                ),
                 _ => password_form().into_any(),
             },
         })
@@ -161,14 +169,12 @@ fn provider_link(start: &str) -> AnyView {
     .into_any()
 }
 
-fn unavailable(title: &'static str, body: &str, press: impl Fn() + 'static) -> AnyView {
+fn unavailable(title: &'static str, body: &str, label: &'static str, press: impl Fn() + 'static) -> AnyView {
     view! {
         <div class="sign-in-form" data-testid="sign-in-dead-end">
             <h2>{title}</h2>
             <p class="soft">{body.to_owned()}</p>
-            <button type="button" class="button" autofocus=true on:click=move |_| press()>
-                {if title == "Sign-in is disabled" { "Open console" } else { "Try again" }}
-            </button>
+            <button type="button" class="button" autofocus=true on:click=move |_| press()>{label}</button>
         </div>
     }
     .into_any()
