@@ -10,12 +10,16 @@ use crate::browser::throttled;
 use crate::components::{
     Dynamic, Icon, Submission, age, change_count, countdown, dynamic, empty_state, error_state,
     identity_table, is_reason_missing, keyed_rows, level_class, level_mark, local_and_utc, path_text,
-    plan_details, prose, skeleton,
+    plan_details, prose, skeleton, when,
 };
 use crate::format::{Level, json_name};
 use crate::router::{Page, Route, Router};
 use crate::state::{CurrentUser, Reviews, Toasts, use_cluster_view};
 use crate::{api, text};
+
+/// The number of znodes that a card compares with their current state.
+const MAX_ZNODES: usize = 8;
+const OWN_REQUEST: &str = "You cannot approve your own request.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Group {
@@ -85,8 +89,6 @@ pub(crate) fn Approvals() -> impl IntoView {
         </section>
     }
 }
-
-const MAX_ZNODES: usize = 8;
 
 /// `None` if the request has expired. `chosen` is whether the URL selects it.
 fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyView> {
@@ -233,30 +235,26 @@ fn znode_comparison(
 fn actions(original: &ApprovalBody, request: Memo<Option<ApprovalBody>>) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let reviews = expect_context::<Reviews>();
+    let has_state = move |state| request.read().as_ref().is_some_and(|request| request.state == state);
     if !user.is_own_request(original) {
-        let is_waiting = Memo::new(move |_| {
-            request.read().as_ref().is_some_and(|request| request.state == ApprovalState::Waiting)
-        });
         let original = original.clone();
-        return dynamic(move || is_waiting.get().then(|| decision_form(&original, request))).into_any();
+        let is_waiting = move || has_state(ApprovalState::Waiting);
+        return when(is_waiting, move || decision_form(&original, request)).into_any();
     }
-    let label = move || {
-        let approved =
-            request.read().as_ref().is_some_and(|request| request.state == ApprovalState::Approved);
-        if approved { "Review and execute…" } else { "Review…" }
-    };
+    let label =
+        move || if has_state(ApprovalState::Approved) { "Review and execute…" } else { "Review…" };
     let resumed = original.clone();
     view! {
         <div class="sheet-actions">
             <button type="button" class="button" data-testid="approval-open" on:click=move |_| reviews.resume(&resumed)>
                 {dynamic(label)}
             </button>
-            <span class="action" title="You cannot approve your own request.">
-                <button type="button" class="button" disabled=true aria-description="You cannot approve your own request." data-testid="approval-approve">
+            <span class="action" title=OWN_REQUEST>
+                <button type="button" class="button" disabled=true aria-description=OWN_REQUEST data-testid="approval-approve">
                     "Approve"
                 </button>
             </span>
-            <span class="soft">"You cannot approve your own request."</span>
+            <span class="soft">{OWN_REQUEST}</span>
         </div>
     }
     .into_any()

@@ -45,10 +45,10 @@ impl IncidentList {
         let cluster = untrack(|| self.router.cluster());
         spawn_local(async move {
             let open = api::incidents(&cluster, Some(true), MAX_ROWS).await;
-            let over = api::incidents(&cluster, Some(false), limit).await;
-            match (open, over) {
-                (Ok(open), Ok(over)) => {
-                    let _ = self.loaded.try_set(Some(open.items.into_iter().chain(over.items).collect()));
+            let closed = api::incidents(&cluster, Some(false), limit).await;
+            match (open, closed) {
+                (Ok(open), Ok(closed)) => {
+                    let _ = self.loaded.try_set(Some(open.items.into_iter().chain(closed.items).collect()));
                     let _ = self.error.try_set(None);
                 }
                 (Err(error), _) | (_, Err(error)) => {
@@ -105,9 +105,7 @@ pub(crate) fn Incidents() -> impl IntoView {
     };
     scoped_interval(refresh, REFRESH_INTERVAL);
     let ids = Memo::new(move |_| {
-        let ids =
-            |incidents: &Vec<Incident>| incidents.iter().map(|incident| incident.id).collect::<Vec<u64>>();
-        list.loaded.with(|loaded| loaded.as_ref().map(ids))
+        list.loaded.read().iter().flatten().map(|incident| incident.id).collect::<Vec<u64>>()
     });
     let open_count = move || {
         let is_open = |incident: &&Incident| incident.until.is_none();
@@ -121,9 +119,9 @@ pub(crate) fn Incidents() -> impl IntoView {
         dynamic(move || incident.get().map(|incident| incident_row(&incident, list)))
     };
     let has_more = Memo::new(move |_| {
-        let is_over = |incident: &&Incident| incident.until.is_some();
-        let over = list.loaded.with(|loaded| loaded.iter().flatten().filter(is_over).count());
-        over >= list.limit.get() && over < MAX_ROWS
+        let is_closed = |incident: &&Incident| incident.until.is_some();
+        let closed = list.loaded.with(|loaded| loaded.iter().flatten().filter(is_closed).count());
+        closed >= list.limit.get() && closed < MAX_ROWS
     });
     let show_more = move |_| list.limit.update(|limit| *limit = (*limit * 4).min(MAX_ROWS));
     let more = move || {
@@ -135,7 +133,7 @@ pub(crate) fn Incidents() -> impl IntoView {
     };
     // Don't redraw the list each time it is loaded.
     let state = Memo::new(move |_| {
-        let is_empty = ids.with(|ids| ids.as_ref().map(Vec::is_empty));
+        let is_empty = list.loaded.read().as_ref().map(Vec::is_empty);
         (is_empty, list.error.get().filter(|_| is_empty.is_none()))
     });
     let body = move || match state.get() {
@@ -144,7 +142,7 @@ pub(crate) fn Incidents() -> impl IntoView {
         (Some(true), _) => empty_state(Icon::CHECK, "No incidents", text::NO_INCIDENTS_BODY),
         (Some(false), _) => view! {
             <ul class="finding-list" aria-label="Incidents">
-                {keyed_rows(move || ids.get().unwrap_or_default(), move |id, _| row(id))}
+                {keyed_rows(move || ids.get(), move |id, _| row(id))}
             </ul>
             {dynamic(more)}
         }

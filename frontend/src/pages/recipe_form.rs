@@ -108,14 +108,13 @@ impl RecipeForm {
         let kind = self.kind.get();
         let typed =
             |field: RwSignal<String>| Some(field.get().trim().to_owned()).filter(|text| !text.is_empty());
-        let is_queue = matches!(kind, DeclaredKind::Queue | DeclaredKind::PriorityQueue);
         Some(Declaration {
             name: typed(self.name)?,
             path: typed(self.path)?,
             kind,
             members: typed(self.members)?,
             readers: typed(self.readers).filter(|_| kind == DeclaredKind::ReadWrite),
-            persistent: self.persistent.get() && !is_queue,
+            persistent: self.persistent.get() && !is_queue(kind),
             // The server reports invalid numbers.
             capacity: typed(self.capacity)
                 .filter(|_| kind == DeclaredKind::Semaphore)
@@ -127,6 +126,10 @@ impl RecipeForm {
             unique_names: self.unique.get(),
         })
     }
+}
+
+fn is_queue(kind: DeclaredKind) -> bool {
+    matches!(kind, DeclaredKind::Queue | DeclaredKind::PriorityQueue)
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -234,8 +237,7 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         }
         _ => ().into_any(),
     };
-    let is_queue =
-        Memo::new(move |_| matches!(kind.get(), DeclaredKind::Queue | DeclaredKind::PriorityQueue));
+    let is_lock = Memo::new(move |_| !is_queue(kind.get()));
     let help = Signal::derive(move || match kind.get() {
         DeclaredKind::PriorityQueue => text::MEMBERS_PRIORITY_HELP,
         _ => text::MEMBERS_HELP,
@@ -251,9 +253,9 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
             {input("Directories", "/app/locks/*", Some("* matches within a segment, ** any number of segments.".into()), form.path, "recipe-path")}
             {input("Member names", "lock-(?<sequence>\\d{10})", Some(help), form.members, "recipe-members")}
             {dynamic(kind_field)}
-            {dynamic(move || (!is_queue.get()).then(|| select_field("Client name comes from", &text::IDENTITIES, form.identity, "recipe-identity")))}
+            {dynamic(move || is_lock.get().then(|| select_field("Client name comes from", &text::IDENTITIES, form.identity, "recipe-identity")))}
             {dynamic(pointer)}
-            {dynamic(move || (!is_queue.get()).then(|| checkbox("Members are persistent znodes", None, form.persistent)))}
+            {dynamic(move || is_lock.get().then(|| checkbox("Members are persistent znodes", None, form.persistent)))}
             {checkbox("Names are never reused", Some(text::UNIQUE_HELP), form.unique)}
         </form>
     }

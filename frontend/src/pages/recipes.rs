@@ -119,31 +119,16 @@ fn row_buttons(
     let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
     let disabled_reason = Memo::new(move |_| cluster.action_disabled_reason("/", "declare_recipe"));
-    let (edited, name) = (declaration.clone(), declaration.name.clone());
-    let (to_restore, declared_name) = (declaration.clone(), declaration.name.clone());
-    let remove = move |()| {
-        let (name, to_restore) = (name.clone(), to_restore.clone());
-        spawn_local(async move {
-            match api::remove_recipe(&name).await {
-                Ok(()) => {
-                    let undo = Callback::new(move |()| undo_remove(to_restore.clone(), toasts, load));
-                    toasts.show(Level::Ok, format!("Removed declared.{name}."), Some(("Undo", undo)));
-                    if form.is_editing(&name) {
-                        form.clear();
-                    }
-                    load();
-                }
-                Err(error) => toasts.show_error(&error),
-            }
-        });
-    };
+    let declaration = StoredValue::new(declaration.clone());
+    let edit = move |()| form.edit(&declaration.get_value());
+    let remove = move |()| remove_recipe(declaration.get_value(), form, toasts, load);
     let button = |testid: &'static str, verb: &'static str, press: Callback<()>| {
         view! {
             <button
                 type="button"
                 class="button small"
                 data-testid=testid
-                aria-label=format!("{verb} declared.{declared_name}")
+                aria-label=format!("{verb} declared.{}", declaration.read_value().name)
                 prop:disabled=move || disabled_reason.with(Option::is_some)
                 aria-description=disabled_reason
                 on:click=move |_| press.run(())
@@ -154,11 +139,31 @@ fn row_buttons(
     };
     view! {
         <span class="row-buttons" title=disabled_reason>
-            {button("recipe-change", "Edit", Callback::new(move |()| form.edit(&edited)))}
+            {button("recipe-change", "Edit", Callback::new(edit))}
             {button("recipe-remove", "Remove", Callback::new(remove))}
         </span>
     }
     .into_any()
+}
+
+fn remove_recipe(
+    declaration: Declaration,
+    form: RecipeForm,
+    toasts: Toasts,
+    load: impl Fn() + Copy + Send + Sync + 'static,
+) {
+    let name = declaration.name.clone();
+    spawn_local(async move {
+        if let Err(error) = api::remove_recipe(&name).await {
+            return toasts.show_error(&error);
+        }
+        let undo = Callback::new(move |()| undo_remove(declaration.clone(), toasts, load));
+        toasts.show(Level::Ok, format!("Removed declared.{name}."), Some(("Undo", undo)));
+        if form.is_editing(&name) {
+            form.clear();
+        }
+        load();
+    });
 }
 
 fn undo_remove(declaration: Declaration, toasts: Toasts, load: impl Fn() + 'static) {

@@ -51,15 +51,16 @@ const COLUMNS: &[Column<Row<RecordedContender>>] = &[
         text_of(contender, held).into_any()
     })
     .narrow("held ", ""),
-    Column::new("c-end fill soft", "End", |contender| {
-        let end = |contender: &RecordedContender| match (contender.end, contender.ended) {
-            (Some(end), _) => text::contender_end(end).to_owned(),
-            (None, Some(_)) => "unknown".to_owned(),
-            (None, None) => UNKNOWN.to_owned(),
-        };
-        text_of(contender, end).into_any()
-    }),
+    Column::new("c-end fill soft", "End", |contender| text_of(contender, end_reason).into_any()),
 ];
+
+fn end_reason(contender: &RecordedContender) -> String {
+    match (contender.end, contender.ended) {
+        (Some(end), _) => text::contender_end(end).to_owned(),
+        (None, Some(_)) => "unknown".to_owned(),
+        (None, None) => UNKNOWN.to_owned(),
+    }
+}
 
 fn waited(contender: &RecordedContender) -> String {
     match contender.acquired.or(contender.ended) {
@@ -119,6 +120,10 @@ impl TimelineState {
         }
     }
 
+    fn now(self) -> Timestamp {
+        untrack(|| self.clock.present())
+    }
+
     fn load(self, cluster: String, path: String, range: TimeRange) {
         self.running_requests.update_value(|running| *running += 1);
         spawn_local(async move {
@@ -129,9 +134,8 @@ impl TimelineState {
             }
             match response {
                 Ok(timeline) => {
-                    let at = untrack(|| self.clock.present());
                     self.error.set(None);
-                    self.loaded.set(Some((timeline, at)));
+                    self.loaded.set(Some((timeline, self.now())));
                 }
                 Err(error) => self.error.set(Some(error.message())),
             }
@@ -140,7 +144,7 @@ impl TimelineState {
 
     /// The range never ends in the future.
     fn show(self, range: TimeRange) {
-        let now = untrack(|| self.clock.present());
+        let now = self.now();
         self.range.set(if range.to > now { TimeRange::ending_at(now, range.span_ms()) } else { range });
     }
 
@@ -155,8 +159,7 @@ impl TimelineState {
 
     fn show_latest(self) {
         self.cursor.set(None);
-        let now = untrack(|| self.clock.present());
-        self.show(TimeRange::ending_at(now, self.range.get_untracked().span_ms()));
+        self.show(TimeRange::ending_at(self.now(), self.range.get_untracked().span_ms()));
     }
 
     /// Reactive.
@@ -166,7 +169,7 @@ impl TimelineState {
 
     /// Selects a time, and moves the chart if it is outside.
     fn select(self, at: Timestamp) {
-        let now = untrack(|| self.clock.present());
+        let now = self.now();
         let (at, range) = (at.min(now), self.range.get_untracked());
         self.cursor.set(Some(at));
         if !range.contains(at) {
