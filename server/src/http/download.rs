@@ -16,10 +16,13 @@ pub(super) fn file_headers(media_type: &str, name: &str) -> [(HeaderName, String
     ]
 }
 
-/// Keeps the end of a long name, which has the extension. The result is not empty, hidden or a path.
+/// Keeps the end of a long name, which has the extension. The result is never empty, hidden, a path or a command-line option.
 fn safe_file_name(name: &str) -> String {
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "_");
-    match name[name.len().saturating_sub(MAX_NAME_LENGTH)..].trim_matches('.') {
+    match name[name.len().saturating_sub(MAX_NAME_LENGTH)..]
+        .trim_start_matches(['.', '-'])
+        .trim_end_matches('.')
+    {
         "" => "data".to_owned(),
         name => name.to_owned(),
     }
@@ -36,6 +39,7 @@ mod tests {
             ("", "data"),
             ("..", "data"),
             (".bashrc", "bashrc"),
+            ("-rf", "rf"),
             ("a/b\\c\"\r\n;é", "a_b_c_____"),
             ("\u{202e}gpj.exe", "_gpj.exe"),
         ] {
