@@ -177,7 +177,8 @@ pub(super) fn contention_map(
     now: Timestamp,
     is_visible: impl Fn(&ZnodePath) -> bool,
 ) -> rusqlite::Result<ContentionMap> {
-    let to = query.to.min(now).0;
+    // Earlier times could overflow when they are rounded.
+    let to = query.to.min(now).0.max(0);
     let from = query.from.0.max(now.0 - KEEP_MS).min(to);
     let fits = |(width, keep): &&(i64, i64)| (to - from) / width <= MAX_MAP_COLUMNS && from >= now.0 - keep;
     let width = COLUMNS.iter().find(fits).map_or(HOUR_MS, |(width, _)| *width);
@@ -341,5 +342,14 @@ mod tests {
         assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 1)], next)));
         let after: (i64, i64, i64) = database.read(count).unwrap();
         assert_eq!(after, (105, 100, 219), "100 locks; one has five sessions and a row for the others");
+    }
+
+    #[test]
+    fn map_of_the_earliest_times_is_empty() {
+        let (_folder, database) = database();
+        let (from, to) = (Timestamp(i64::MIN), Timestamp(i64::MIN + 1));
+        let query = ContentionQuery { from, to, by: ContentionBy::default(), limit: 1 };
+        let map = database.read(|connection| contention_map(connection, &query, Timestamp(START), |_| true));
+        assert_eq!(rows(&map.unwrap()), []);
     }
 }
