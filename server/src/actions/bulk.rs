@@ -124,11 +124,8 @@ impl ActionContext {
             return Ok(());
         }
         let jobs = &self.actions.bulk_jobs;
-        if jobs.0.lock().values().filter(|job| job.is_running()).count() >= MAX_RUNNING {
-            let detail =
-                format!("{MAX_RUNNING} bulk jobs are already running; wait for one of them, or stop one");
-            return Err(Refusal::new(RefusalCode::TooMany, detail));
-        }
+        // Also here, so that the refusal does not use up the rate limit.
+        check_running_jobs(&jobs.0.lock())?;
         let justification = Justification {
             reason: request.reason.trim(),
             ticket: request.ticket.as_deref().map(str::trim),
@@ -219,12 +216,13 @@ impl BulkJobs {
         }
     }
 
-    /// Fails if the job was already started, or invalidated in the meantime.
+    /// Fails if the job was already started, was invalidated in the meantime, or would exceed the limit of running jobs.
     fn start(&self, job: &Arc<BulkJob>, key: &str, name: &str) -> Result<(), Refusal> {
         let jobs = self.0.lock();
         if !jobs.get(&job.plan.digest).is_some_and(|known| Arc::ptr_eq(known, job)) {
             return Err(unknown_job());
         }
+        check_running_jobs(&jobs)?;
         job.start(key, name)
     }
 
@@ -317,6 +315,15 @@ impl BulkJob {
     }
 }
 
+fn check_running_jobs(jobs: &BTreeMap<String, Arc<BulkJob>>) -> Result<(), Refusal> {
+    if jobs.values().filter(|job| job.is_running()).count() >= MAX_RUNNING {
+        let detail =
+            format!("{MAX_RUNNING} bulk jobs are already running; wait for one of them, or stop one");
+        return Err(Refusal::new(RefusalCode::TooMany, detail));
+    }
+    Ok(())
+}
+
 fn to_u32(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
@@ -400,5 +407,18 @@ mod tests {
         assert!(job.is_stopping() && job.is_running());
         job.end(BulkState::Stopped, None);
         assert!(!job.is_running());
+    }
+
+    #[test]
+    fn start_enforces_the_limit_of_running_jobs() {
+        let jobs = BulkJobs::default();
+        for number in 0..=MAX_RUNNING {
+            let mut job = job();
+            job.plan.digest = number.to_string();
+            jobs.add(job);
+            let job = jobs.0.lock()[&number.to_string()].clone();
+            let refusal = jobs.start(&job, "k", "ann").err().map(|refusal| refusal.code);
+            assert_eq!(refusal, (number == MAX_RUNNING).then_some(RefusalCode::TooMany));
+        }
     }
 }
