@@ -5,6 +5,7 @@ use harness::{Peer, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;
+use crate::appearance::check_appearance;
 use crate::helpers::{assert_low_latency, open_screen, row_selector, wait_for_rows};
 
 const BUSY: &str = "/locks/busy";
@@ -62,6 +63,27 @@ async fn lock_list_is_live_filtered_and_sorted() {
     );
 
     measure_new_waiters(&browser, &kazoo, &observer).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn lock_with_many_holders_can_show_them_all() {
+    const HOLDERS: &str = "[data-testid=chain] .member-row:not(.more)";
+    const MORE: &str = "[data-testid=chain] .more button";
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    for number in 0..11 {
+        let name = format!("reader-{number}");
+        kazoo.create_client(&name, "ReadLock", "/many/readers", json!({})).await;
+        kazoo.hold(&name).await;
+    }
+    open_screen(&browser, &fixture.console, "lock?path=/many/readers").await;
+    browser.wait_for_count(HOLDERS, 8).await;
+    browser.wait_for_text(MORE, "3 more").await;
+    check_appearance(&browser, "lock-many-holders").await;
+    browser.click_selector(MORE).await;
+    browser.wait_for_count(HOLDERS, 11).await;
     browser.close().await;
 }
 

@@ -113,7 +113,8 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
     let holders = view.select(|detail: &LockDetail| detail.holders.clone());
     let waiters = view.select(|detail: &LockDetail| detail.waiters.clone());
     let blocked = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.blocked));
-    let several_holders = Memo::new(move |_| lock.read().as_ref().is_some_and(|lock| lock.held_by > 1));
+    let held_by = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.held_by));
+    let several_holders = Memo::new(move |_| held_by.get() > 1);
     // Groups and barriers have no order, so an empty holder list means nothing.
     let is_group = Memo::new(move |_| {
         lock.read().as_ref().is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
@@ -128,13 +129,13 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
             member_row(lock, member, findings, index, several_holders)
         })
     };
-    let more = move || {
-        let shown = waiters.with(Vec::len).min(limit());
-        let rest = (blocked.get() as usize).saturating_sub(shown);
+    let more = move |members: Memo<Vec<Member>>, total: Memo<u32>, marker: &'static str| {
+        let shown = members.with(Vec::len).min(limit());
+        let rest = (total.get() as usize).saturating_sub(shown);
         (rest > 0).then(|| {
             view! {
                 <li class="member-row more">
-                    <span class="marker waits" aria-hidden="true"></span>
+                    <span class=marker aria-hidden="true"></span>
                     {show_more(rest, all, !all.get())}
                 </li>
             }
@@ -146,8 +147,9 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
                 <li class="member-row"><span class="marker none" aria-hidden="true"></span><span class="quiet">"No holder"</span></li>
             }))}
             {rows(holders)}
+            {dynamic(move || more(holders, held_by, if is_group.get() { "marker present" } else { "marker holds" }))}
             {rows(waiters)}
-            {dynamic(more)}
+            {dynamic(move || more(waiters, blocked, "marker waits"))}
         </ol>
         {dynamic(move || (blocked.get() == 0 && !is_group.get()).then(|| footnote("No waiters")))}
     }
