@@ -3,6 +3,7 @@
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{Console, ObjectState, zookeeper};
+use zooscope_protocol::Action;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
@@ -134,4 +135,18 @@ async fn changed_lock_cannot_be_approved() {
     eve.screenshot("approvals-changed").await;
     ann.close().await;
     eve.close().await;
+}
+
+#[tokio::test]
+async fn request_about_a_znode_links_to_the_tree() {
+    let Some(fixture) = start_with_users(RULES).await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    zookeeper::put(&fixture.client().await, "/two/config", b"old value").await;
+    let bob = fixture.console.sign_in("bob").await;
+    let plan = bob.wait_for_plan(&Action::Delete(bob.wait_for_target("/two/config").await)).await;
+    assert_eq!(bob.post_confirmation(&plan, "key").await.status, 202);
+    open_as(&browser, &fixture.console, "eve", "approvals").await;
+    browser.click_selector(&format!("{CARD} .request-head a")).await;
+    browser.wait_for_text("[data-testid=node-panel]", "old value").await;
+    browser.close().await;
 }

@@ -108,8 +108,20 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
     let page = match &original.plan.action {
         Action::Release(_) | Action::Revoke(_) | Action::Cure(_) => Page::Lock(subject.clone()),
         Action::Evict(owner) => Page::Session(owner.session.to_string()),
-        Action::Restore(_) => Page::Tree(Some(subject.clone())),
-        _ => Page::Queue(subject.clone()),
+        Action::Requeue(_)
+        | Action::GiveBack(_)
+        | Action::DeadLetter(_)
+        | Action::Replay(_)
+        | Action::Put(_)
+        | Action::Batch(_) => Page::Queue(subject.clone()),
+        // The subject of a deleted item is its queue.
+        Action::Delete(target) if target.path != original.plan.subject => Page::Queue(subject.clone()),
+        Action::Delete(_)
+        | Action::DeleteTree(_)
+        | Action::Create(_)
+        | Action::SetData(_)
+        | Action::SetAcl(_)
+        | Action::Restore(_) => Page::Tree(Some(subject.clone())),
     };
     let href = Route::new(&original.cluster, page).href();
     let (requested_at, expires) = (original.requested_at, original.expires);
