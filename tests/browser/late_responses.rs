@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness::browser::Browser;
-use harness::{TIMEOUT, eventually, zookeeper};
+use harness::{Fixture, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;
@@ -91,5 +91,24 @@ async fn cancelled_release_ignores_a_late_step_up() {
     browser.clear_console_errors().await;
     deliver_response(&browser).await;
     assert_eq!(fixture.client().await.list_children("/lock").await.unwrap().len(), 1);
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn older_audit_entries_load_after_a_filter_change() {
+    const SCROLL_TO_END: &str = "document.querySelector('.t-audit').scrollTop = 1e6";
+    let Some(fixture) = Fixture::start().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    // A page has 200 entries.
+    for _ in 0..210 {
+        assert_eq!(fixture.console.delete("/recipes/none").await.status, 404);
+    }
+    open_screen(&browser, &fixture.console, "audit").await;
+    browser.wait_for_attribute(".t-audit", "aria-rowcount", "201").await;
+    hold_response(&browser, "after=", async { _ = browser.script(SCROLL_TO_END).await }).await;
+    browser.click_selector(".audit-filters .segment:nth-child(3)").await;
+    deliver_response(&browser).await;
+    browser.script(SCROLL_TO_END).await;
+    browser.wait_for_attribute(".t-audit", "aria-rowcount", "211").await;
     browser.close().await;
 }

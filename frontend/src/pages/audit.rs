@@ -73,7 +73,8 @@ enum PageKind {
 
 impl AuditLog {
     fn merge_page(&mut self, kind: PageKind, response: Result<AuditPage, ApiError>) {
-        self.loading_older &= kind != PageKind::Older;
+        // After a change of the filters, the response with older entries is ignored.
+        self.loading_older &= kind == PageKind::Newest;
         self.error = response.as_ref().err().map(ApiError::message);
         let Ok(page) = response else { return };
         self.ready = true;
