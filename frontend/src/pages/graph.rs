@@ -66,7 +66,10 @@ impl GraphView {
     }
 
     fn reveal(self, key: &Node) {
-        let cell = self.layout.read_untracked().cells.get(key).copied();
+        // The page may have closed since the animation frame was requested.
+        let Some(cell) = self.layout.try_with_untracked(|layout| layout.cells.get(key).copied()) else {
+            return;
+        };
         let size = self.size();
         if let Some(cell) = cell.filter(|_| size.0 > 0.0) {
             self.pan_zoom.maybe_update(|pan_zoom| {
