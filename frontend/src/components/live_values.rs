@@ -25,22 +25,27 @@ pub(crate) fn elapsed_with_level(
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
     level: impl Fn() -> Level + Send + Sync + 'static,
 ) -> impl IntoView {
-    let clock = expect_context::<Stream>().clock;
-    let moment = Memo::new(move |_| moment());
-    let text =
-        move || or_unknown(moment.get().map(|moment| format_duration_seconds(clock.elapsed_ms(moment))));
-    live_time(text, level, move || moment.get())
+    live_time(Memo::new(move |_| moment()), Memo::new(move |_| level()), format_elapsed)
 }
 
-/// The time of `moment` is in the tooltip.
+fn format_elapsed(moment: Timestamp, now: Timestamp) -> String {
+    format_duration_seconds(moment.millis_until(now))
+}
+
+fn format_remaining(moment: Timestamp, now: Timestamp) -> String {
+    format_countdown(moment.0 - now.0)
+}
+
+/// `format` receives `moment` and the current time. The tooltip shows `moment` itself.
 fn live_time(
-    text: impl Fn() -> String + Send + Sync + 'static,
-    level: impl Fn() -> Level + Send + Sync + 'static,
-    moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
+    moment: Memo<Option<Timestamp>>,
+    level: Memo<Level>,
+    format: fn(Timestamp, Timestamp) -> String,
 ) -> AnyView {
-    let level = Memo::new(move |_| level());
+    let clock = expect_context::<Stream>().clock;
+    let text = move || or_unknown(moment.get().map(|moment| format(moment, Timestamp(clock.now()))));
     let class = move || format!("num {}", level_class(level.get()));
-    view! { <time class=class title=move || moment().map(local_and_utc)>{text}</time> }.into_any()
+    view! { <time class=class title=move || moment.get().map(local_and_utc)>{text}</time> }.into_any()
 }
 
 /// Healthy clients send a heartbeat after a third of the timeout.
@@ -54,22 +59,20 @@ pub(crate) fn session_expiry(
             .map(|client| (client.expires, i64::from(client.timeout_ms.unwrap_or(USUAL_TIMEOUT))))
             .unwrap_or_default()
     });
-    let moment = move || expiry.get().0;
-    let left = move || moment().map(|timestamp| timestamp.0 - clock.now());
-    let level = move || match left() {
+    let moment = Memo::new(move |_| expiry.get().0);
+    let level = Memo::new(move |_| match moment.get().map(|moment| moment.0 - clock.now()) {
         Some(left) if left * 6 < expiry.get().1 => Level::Warn,
         Some(left) if left * 3 < expiry.get().1 => Level::Watch,
         _ => Level::Ok,
-    };
-    live_time(move || or_unknown(left().map(format_countdown)), level, moment)
+    });
+    live_time(moment, level, format_remaining)
 }
 
 pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
     const SOON: i64 = 60_000;
     let clock = expect_context::<Stream>().clock;
-    let left = move || moment.0 - clock.now();
-    let level = move || if left() < SOON { Level::Watch } else { Level::Ok };
-    live_time(move || format_countdown(left()), level, move || Some(moment))
+    let level = Memo::new(move |_| if moment.0 - clock.now() < SOON { Level::Watch } else { Level::Ok });
+    live_time(Memo::new(move |_| Some(moment)), level, format_remaining)
 }
 
 /// `2026-01-31 03:12:40.089`

@@ -43,10 +43,6 @@ impl Clock {
         Timestamp(self.present.get())
     }
 
-    pub(crate) fn elapsed_ms(self, moment: Timestamp) -> u64 {
-        u64::try_from(self.now() - moment.0).unwrap_or(0)
-    }
-
     pub(crate) fn skew(self) -> i64 {
         self.offset.get_value()
     }
