@@ -15,7 +15,7 @@ use crate::lists::{OrderInput, StableOrder, scroll_to, visible};
 use crate::state::browser_time_ms;
 
 /// Narrower lists have two lines per row.
-pub(crate) const NARROW_WIDTH: f64 = 620.0;
+const NARROW_WIDTH: f64 = 620.0;
 /// The heights of one-line and two-line rows. Same as in the style sheet.
 const ROW_HEIGHTS: [f64; 2] = [32.0, 56.0];
 
@@ -99,19 +99,31 @@ pub(crate) struct ListKind {
 }
 
 /// `slice` returns the keys of a range. Rows read their data from signals, so that they are rendered only once.
-pub(crate) fn virtual_rows<K, S, F>(
+pub(crate) fn virtual_rows<K: Clone + Eq + Hash + Send + Sync + 'static>(
     handle: ListHandle,
     kind: ListKind,
     head: AnyView,
     count: Memo<usize>,
-    slice: S,
-    render: F,
-) -> impl IntoView
-where
-    K: Clone + Eq + Hash + Send + Sync + 'static,
-    S: Fn(Range<usize>) -> Vec<K> + Send + Sync + 'static,
-    F: Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
-{
+    slice: impl Fn(Range<usize>) -> Vec<K> + Send + Sync + 'static,
+    render: impl Fn(K, Signal<usize>) -> AnyView + Send + Sync + 'static,
+) -> impl IntoView {
+    let rows = move |range: Memo<Range<usize>>| {
+        let row = move |key: K, index: ReadSignal<usize>| {
+            render(key, Signal::derive(move || range.read().start + index.get()))
+        };
+        keyed_rows(move || slice(range.get()), row)
+    };
+    scroll_container(handle, kind, head, count, Box::new(rows))
+}
+
+/// `rows` renders the visible range. Not generic over the rows, to keep the program small.
+fn scroll_container(
+    handle: ListHandle,
+    kind: ListKind,
+    head: AnyView,
+    count: Memo<usize>,
+    rows: Box<dyn FnOnce(Memo<Range<usize>>) -> AnyView>,
+) -> impl IntoView {
     let size = RwSignal::new((f64::MAX, 800.0));
     let top = RwSignal::new(0.0);
     let paused = handle.paused;
@@ -121,11 +133,6 @@ where
     Effect::new(move || handle.range.set(range.get()));
     observe_size(handle.container, size);
 
-    let keys = move || slice(range.get());
-    let render = move |key: K, index: ReadSignal<usize>| {
-        let index = Signal::derive(move || range.read().start + index.get());
-        render(key, index)
-    };
     let scrolled = move |_| {
         if let Some(element) = handle.container.try_get_untracked().flatten() {
             top.set(f64::from(element.scroll_top()));
@@ -157,7 +164,7 @@ where
                     role="presentation"
                     style:transform=move || format!("translateY({}px)", range.get().start as f64 * row.get())
                 >
-                    {keyed_rows(keys, render)}
+                    {rows(range)}
                 </div>
             </div>
         </div>
