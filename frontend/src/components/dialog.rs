@@ -16,32 +16,9 @@ pub(crate) fn modal(
     close: impl Fn() + Copy + 'static,
     content: impl IntoView + 'static,
 ) -> AnyView {
-    let dialog = NodeRef::<DialogElement>::new();
-    // Browsers restore the focus only when a dialog is closed, not when it is removed.
-    let before = StoredValue::new_local(document().active_element());
-    on_cleanup(move || {
-        let before = before.try_get_value().flatten();
-        // The page cannot be focused until the dialog is gone.
-        request_animation_frame(move || restore_focus(before));
-    });
-    Effect::new(move || {
-        if let Some(dialog) = dialog.get()
-            && !dialog.open()
-        {
-            let _ = dialog.show_modal();
-        }
-    });
-    // Clicks on the backdrop are reported as clicks on the dialog.
+    let dialog = open_on_mount();
     let handle_click = move |event: web_sys::MouseEvent| {
-        let on_backdrop = dialog.get_untracked().is_some_and(|dialog| {
-            let bounds = dialog.get_bounding_client_rect();
-            let (x, y) = (f64::from(event.client_x()), f64::from(event.client_y()));
-            let inside = (bounds.left()..=bounds.right()).contains(&x)
-                && (bounds.top()..=bounds.bottom()).contains(&y);
-            // Keyboard clicks have the position 0, 0.
-            !inside && event.detail() > 0
-        });
-        if on_backdrop {
+        if dialog.get_untracked().is_some_and(|dialog| is_on_backdrop(&dialog, &event)) {
             close();
         }
     };
@@ -61,6 +38,36 @@ pub(crate) fn modal(
         </dialog>
     }
     .into_any()
+}
+
+/// Opens the dialog when it is mounted, and restores the focus when it is removed.
+fn open_on_mount() -> NodeRef<DialogElement> {
+    let dialog = NodeRef::<DialogElement>::new();
+    // Browsers restore the focus only when a dialog is closed, not when it is removed.
+    let before = StoredValue::new_local(document().active_element());
+    on_cleanup(move || {
+        let before = before.try_get_value().flatten();
+        // The page cannot be focused until the dialog is gone.
+        request_animation_frame(move || restore_focus(before));
+    });
+    Effect::new(move || {
+        if let Some(dialog) = dialog.get()
+            && !dialog.open()
+        {
+            let _ = dialog.show_modal();
+        }
+    });
+    dialog
+}
+
+/// Clicks on the backdrop are reported as clicks on the dialog.
+fn is_on_backdrop(dialog: &web_sys::Element, click: &web_sys::MouseEvent) -> bool {
+    let bounds = dialog.get_bounding_client_rect();
+    let (x, y) = (f64::from(click.client_x()), f64::from(click.client_y()));
+    let inside =
+        (bounds.left()..=bounds.right()).contains(&x) && (bounds.top()..=bounds.bottom()).contains(&y);
+    // Keyboard clicks have the position 0, 0.
+    !inside && click.detail() > 0
 }
 
 /// A small dialog with a title.
