@@ -78,8 +78,8 @@ fn time_bar() -> AnyView {
     view! {
         <section class="time-bar" aria-label="Time" data-testid="time-bar">
             <div class="shown-moment">
-                <time class="num" data-testid="moment" title=move || local_and_utc(at())>{move || short_time(at())}</time>
-                <span class="soft num">{day}</span>
+                <time class="num" data-testid="moment" title=move || local_and_utc(at())>{dynamic(move || short_time(at()))}</time>
+                <span class="soft num">{dynamic(day)}</span>
             </div>
             <div class="time-steps">
                 {icon_button("Previous change (press [)", Icon::PREVIOUS, Some("previous-change"), move || history.step(false))}

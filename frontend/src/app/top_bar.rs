@@ -8,7 +8,7 @@ use zooscope_protocol::{Lock, Queue, View};
 use crate::app::freeze::FreezeDialogState;
 use crate::app::user_menu::UserMenu;
 use crate::browser::set_focus;
-use crate::components::{CopyButton, EnvironmentLabel, Icon, dynamic, icon, path_text};
+use crate::components::{CopyButton, EnvironmentLabel, Icon, dynamic, icon, path_text, when};
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, History, Stream, Theme, ZnodeSearch, use_view};
@@ -121,7 +121,7 @@ fn ClusterSelect() -> impl IntoView {
         let page = router.route_untracked().map(|route| route.page.list_page());
         router.navigate(Route::new(&event_target_value(&event), page.unwrap_or(Page::Overview)));
     };
-    move || {
+    dynamic(move || {
         let names = names.get();
         if names.len() < 2 {
             return view! { <span class="cluster-name" data-testid="cluster">{dynamic(move || router.cluster())}</span> }.into_any();
@@ -138,7 +138,7 @@ fn ClusterSelect() -> impl IntoView {
             </label>
         }
         .into_any()
-    }
+    })
 }
 
 #[component]
@@ -290,6 +290,14 @@ fn GlobalSearch() -> impl IntoView {
         None if znodes.is_running.get() => "Searching…".to_owned(),
         None => "No results".to_owned(),
     };
+    let list = move || {
+        view! {
+            <ul class="found" id="found" role="listbox" aria-label="Search">
+                {dynamic(rows)}
+                {dynamic(move || results.with(Vec::is_empty).then(|| view! { <li class="quiet">{no_results()}</li> }))}
+            </ul>
+        }
+    };
     let is_open = Memo::new(move |_| open.get() && !query.read().trim().is_empty());
     view! {
         <div class="finder">
@@ -316,12 +324,7 @@ fn GlobalSearch() -> impl IntoView {
                     on:keydown=handle_key
                 /> <kbd>"Ctrl K"</kbd>
             </label>
-            <Show when=move || is_open.get()>
-                <ul class="found" id="found" role="listbox" aria-label="Search">
-                    {dynamic(rows)}
-                    {dynamic(move || results.with(Vec::is_empty).then(|| view! { <li class="quiet">{no_results()}</li> }))}
-                </ul>
-            </Show>
+            {when(move || is_open.get(), list)}
         </div>
     }
 }

@@ -224,7 +224,7 @@ fn bulk_progress(digest: String) -> AnyView {
     };
     let figure = move |name: &'static str, testid: &'static str, read: fn(&BulkJob) -> u32| {
         let value = move || job.read().as_ref().map(|job| format_number(u64::from(read(job))));
-        view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{value}</dd></div> }
+        view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{dynamic(value)}</dd></div> }
     };
     let is_finished = Memo::new(move |_| job.read().as_ref().is_none_or(|job| job.progress.is_finished()));
     let actions = move || {

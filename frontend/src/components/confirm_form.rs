@@ -179,7 +179,7 @@ pub(crate) fn confirm_form(form: ConfirmForm, notes: AnyView) -> AnyView {
                     />
                 </label>
                 <label>
-                    <span>{ticket_label}</span>
+                    <span>{dynamic(ticket_label)}</span>
                     <input
                         autocomplete="off"
                         spellcheck="false"
