@@ -203,7 +203,7 @@ fn GlobalSearch() -> impl IntoView {
         MAX_RESULTS_PER_KIND as usize,
     );
     let results = Memo::new(move |_| {
-        let text = query.get().trim().to_owned();
+        let text = query.read().trim().to_lowercase();
         if text.is_empty() {
             return Vec::new();
         }
@@ -212,17 +212,14 @@ fn GlobalSearch() -> impl IntoView {
         locks.read(|list: &LockList| results.extend(list.rows.iter().map(lock)));
         let queue = |queue: &Queue| (Page::Queue(queue.path.to_string()), queue.path.to_string(), "Queues");
         queues.read(|list: &QueueList| results.extend(list.rows.iter().map(queue)));
-        results.retain(|(_, path, _)| {
-            path.to_lowercase().contains(&text.to_lowercase()) || !text.starts_with('/')
-        });
+        results.retain(|(_, path, _)| !text.starts_with('/') || path.to_lowercase().contains(&text));
         // The server also finds sessions by the locks they hold. Show only those whose visible text matches.
-        let lower = text.to_lowercase();
         sessions.read(|list: &SessionList| {
             results.extend(list.rows.iter().filter_map(|session| {
                 let id = session.session.to_string();
                 let parts = [Some(&id), session.identity.as_ref(), session.client_info.client.as_ref()];
                 let line = parts.into_iter().flatten().cloned().collect::<Vec<_>>().join(" · ");
-                line.to_lowercase().contains(&lower).then_some((Page::Session(id), line, "Sessions"))
+                line.to_lowercase().contains(&text).then_some((Page::Session(id), line, "Sessions"))
             }));
         });
         let found = znodes.found.read();

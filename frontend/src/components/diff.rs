@@ -43,7 +43,7 @@ pub(crate) fn diff_line(class: &'static str, number: usize, sign: &'static str, 
 /// The differences of texts. For other data only the sizes are shown.
 pub(crate) fn data_diff(before: &[u8], after: &[u8]) -> AnyView {
     match (std::str::from_utf8(before), std::str::from_utf8(after)) {
-        (Ok(before), Ok(after)) => diff_view(before.to_owned(), after.to_owned()).into_any(),
+        (Ok(before), Ok(after)) => diff_view(before, after),
         _ => {
             let [before, after] = [before, after].map(|data| format_size(data.len() as u64));
             footnote(format!("Binary data: {before} before, {after} after."))
@@ -52,11 +52,11 @@ pub(crate) fn data_diff(before: &[u8], after: &[u8]) -> AnyView {
 }
 
 /// Long unchanged parts are folded.
-pub(crate) fn diff_view(before: String, after: String) -> impl IntoView {
+fn diff_view(before: &str, after: &str) -> AnyView {
     if before == after {
         return view! { <p class="quiet">"No changes."</p> }.into_any();
     }
-    let lines = number_lines(diff_lines(&before, &after));
+    let lines = number_lines(diff_lines(before, after));
     let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
     let part = |(index, lines): (usize, &&[NumberedLine])| {
         let folded = folded_range(lines[0].line.kind, lines.len(), index == 0, index + 1 == parts.len());
@@ -67,7 +67,7 @@ pub(crate) fn diff_view(before: String, after: String) -> impl IntoView {
     let parts = parts.iter().enumerate().map(part).collect_view();
     view! {
         <div class="diff mono" role="group" aria-label="Changes" tabindex="0" data-testid="diff">{parts}</div>
-        {line_end_note(&before, &after).map(footnote)}
+        {line_end_note(before, after).map(footnote)}
     }
     .into_any()
 }

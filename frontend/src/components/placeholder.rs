@@ -9,7 +9,7 @@ use crate::state::{ClusterState, ViewHandle};
 use crate::text;
 
 pub(crate) fn empty_state(icon: Icon, title: impl Into<String>, body: impl Into<String>) -> AnyView {
-    empty_state_with(icon, title, body, ())
+    empty_state_with(icon, title, body, ().into_any())
 }
 
 /// `next_step` is a link or button below the text.
@@ -17,14 +17,14 @@ fn empty_state_with(
     icon: Icon,
     title: impl Into<String>,
     body: impl Into<String>,
-    next_step: impl IntoView + 'static,
+    next_step: AnyView,
 ) -> AnyView {
     view! {
         <div class="empty" data-testid="empty">
             {sized_icon(icon, "28")}
             <p class="strong">{title.into()}</p>
             <p class="soft">{body.into()}</p>
-            {next_step.into_any()}
+            {next_step}
         </div>
     }
     .into_any()
@@ -41,7 +41,7 @@ pub(crate) fn nothing_detected(icon: Icon, title: &'static str, body: &'static s
     let router = expect_context::<Router>();
     let href = router.live_href(Page::Recipes);
     let link = view! { <a class="link" href=href>"Supported layouts and declarations"</a> };
-    empty_state_with(icon, title, body, link)
+    empty_state_with(icon, title, body, link.into_any())
 }
 
 pub(crate) fn footnote(text: impl Into<String>) -> AnyView {

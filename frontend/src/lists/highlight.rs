@@ -2,7 +2,7 @@
 //! hard to read and slow to draw.
 
 /// A change is highlighted only if the value was unchanged for this long. Same as `--fade` in the style sheet.
-pub const MIN_QUIET_MS: i64 = 600;
+const MIN_QUIET_MS: i64 = 600;
 
 /// Counts the highlights of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

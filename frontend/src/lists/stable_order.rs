@@ -7,10 +7,10 @@ use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 use std::ops::Range;
 
-pub const REORDER_INTERVAL_MS: i64 = 1_000;
+const REORDER_INTERVAL_MS: i64 = 1_000;
 
 /// Rows that may enter the visible part per frame.
-pub const MAX_ENTERING_ROWS: usize = 4;
+const MAX_ENTERING_ROWS: usize = 4;
 
 #[derive(Clone, Debug)]
 pub struct OrderInput<'a, K, S> {
@@ -80,7 +80,7 @@ impl<K, S> AsRef<[K]> for StableOrder<K, S> {
 }
 
 /// Existing rows keep their position; new rows are added at the end.
-pub fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
+fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     if old_keys == new_keys {
         return new_keys.to_vec();
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 /// Extra rows above and below the visible ones, so that fast scrolling shows no gaps.
-pub const OVERSCAN: usize = 8;
+const OVERSCAN: usize = 8;
 
 pub fn visible(count: usize, row_height: f64, top: f64, height: f64) -> Range<usize> {
     if count == 0 || row_height <= 0.0 {

@@ -13,7 +13,9 @@ pub fn declaration_route(cluster: &str, lock: &Lock, members: &[Member]) -> Opti
         LockKind::Election => "election",
         _ => return None,
     };
-    (lock.confidence == Confidence::Likely && lock.hands_off.is_none()).then_some(())?;
+    if lock.confidence != Confidence::Likely || lock.hands_off.is_some() {
+        return None;
+    }
     let prefix = |member: &Member| {
         member.sequence?;
         let end = member.name.len().checked_sub(SEQUENCE_DIGITS)?;

@@ -32,12 +32,6 @@ struct ChartRequest {
     by: ContentionBy,
 }
 
-impl ChartRequest {
-    fn has_same_rows(&self, other: &Self) -> bool {
-        self.cluster == other.cluster && self.by == other.by
-    }
-}
-
 #[derive(Clone, Copy)]
 pub(crate) struct History {
     router: Router,
@@ -73,9 +67,8 @@ impl History {
         });
         Effect::new(move |before: Option<Option<ChartRequest>>| {
             let next = request.get();
-            let has_same_rows =
-                |before: ChartRequest| next.as_ref().is_some_and(|next| next.has_same_rows(&before));
-            if !before.flatten().is_some_and(has_same_rows) {
+            let rows = |request: &ChartRequest| (request.cluster.clone(), request.by);
+            if before.flatten().as_ref().map(rows) != next.as_ref().map(rows) {
                 history.map.set(None);
             }
             if let Some(next) = next.clone().filter(|_| !document().hidden()) {

@@ -4,9 +4,8 @@ use leptos::prelude::*;
 
 const STORAGE_KEY: &str = "zooscope.theme";
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Theme {
-    #[default]
     System,
     Dark,
     Light,

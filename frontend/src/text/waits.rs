@@ -5,8 +5,7 @@ use zooscope_protocol::view::WaitEdge;
 use zooscope_protocol::{MemberState, SourceKind};
 
 use crate::format::format_number;
-use crate::text;
-use crate::text::{lock_kind, many, queue_kind};
+use crate::text::{clients_wait, lock_kind, many, queue_kind};
 
 // Sessions.
 pub const NO_SESSIONS_BODY: &str =
@@ -58,9 +57,9 @@ pub fn blocked_count(count: u32) -> String {
 
 pub fn waiting_and_blocked(blocked: u32, behind: u32) -> String {
     if behind > blocked {
-        format!("{}, {} blocked in total", text::clients_wait(blocked), format_number(u64::from(behind)))
+        format!("{}, {} blocked in total", clients_wait(blocked), format_number(u64::from(behind)))
     } else {
-        text::clients_wait(blocked)
+        clients_wait(blocked)
     }
 }
 
