@@ -1,6 +1,6 @@
 //! Protocol buffers without their schema: fields have a number, but no name, and bytes may be a text or a message.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
 use zooscope_protocol::codec::read_varint;
 
@@ -31,42 +31,39 @@ pub(super) fn is_message(data: &[u8]) -> bool {
 /// One field per line. Stops soon after `max` bytes.
 pub(super) fn fields(data: &[u8], max: usize) -> String {
     let mut text = String::new();
-    write_fields(data, 0, max, &mut text);
+    // Writing to a string cannot fail.
+    let _ = write_fields(data, 0, max, &mut text);
     text
 }
 
-fn write_fields(mut data: &[u8], depth: usize, max: usize, text: &mut String) {
+fn write_fields(mut data: &[u8], depth: usize, max: usize, text: &mut String) -> fmt::Result {
+    let indent = "  ".repeat(depth);
     while text.len() <= max
         && let Some((number, value)) = read_field(&mut data)
     {
-        text.extend(std::iter::repeat_n("  ", depth));
-        // Writing to a string cannot fail.
-        write!(text, "{number}: ").ok();
+        write!(text, "{indent}{number}: ")?;
         match value {
-            Value::Number(number) => write!(text, "{number}").ok(),
-            Value::Bits(bytes) => {
-                text.push_str("0x");
-                write_hex(bytes.iter().rev(), text)
-            }
+            Value::Number(number) => write!(text, "{number}")?,
+            Value::Bits(bytes) => write!(text, "0x{}", hex(bytes.iter().rev()))?,
             Value::Bytes(bytes) => match std::str::from_utf8(bytes) {
                 Ok(string) if !string.contains(char::is_control) => {
-                    write!(text, "\"{}\"", escape_invisible(string)).ok()
+                    write!(text, "\"{}\"", escape_invisible(string))?;
                 }
                 _ if depth < MAX_DEPTH && is_message(bytes) => {
                     text.push_str("{\n");
-                    write_fields(bytes, depth + 1, max, text);
-                    text.extend(std::iter::repeat_n("  ", depth));
-                    write!(text, "}}").ok()
+                    write_fields(bytes, depth + 1, max, text)?;
+                    write!(text, "{indent}}}")?;
                 }
-                _ => write_hex(bytes.iter().take(max), text),
+                _ => text.push_str(&hex(bytes.iter().take(max))),
             },
-        };
+        }
         text.push('\n');
     }
+    Ok(())
 }
 
-fn write_hex<'a>(mut bytes: impl Iterator<Item = &'a u8>, text: &mut String) -> Option<()> {
-    bytes.try_for_each(|byte| write!(text, "{byte:02x}")).ok()
+fn hex<'a>(bytes: impl Iterator<Item = &'a u8>) -> String {
+    bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Reads the number and the value of the next field. `None` at the end and if it is invalid.
