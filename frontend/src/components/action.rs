@@ -98,7 +98,7 @@ pub(crate) fn action_button(
     .into_any()
 }
 
-/// Why the console does not act on a lock or queue.
+/// Why actions are disabled for a protected or uncertain recipe.
 pub(crate) fn recipe_disabled_reason(hands_off: Option<&String>, confidence: Confidence) -> Option<String> {
     let uncertain = || (confidence == Confidence::Likely).then(|| text::UNCERTAIN_LOCK.to_owned());
     hands_off.cloned().or_else(uncertain)
@@ -156,7 +156,7 @@ pub(crate) fn release_member(
     release_button(button, path, move || member.get(), disabled_reason)
 }
 
-/// The plan reports restrictions of the recipe.
+/// Does not check whether the recipe allows a release. The plan reports that.
 pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> AnyView {
     let lock = move || membership.read().as_ref().map(|membership| membership.lock.clone());
     let member = move || membership.read().as_ref().map(|membership| membership.member.clone());

@@ -18,9 +18,8 @@ use crate::router::site_url;
 use crate::state::CurrentUser;
 use crate::{api, text};
 
-/// Reactive.
+/// Uses the same minimum length as the server. Reactive.
 pub(crate) fn is_reason_missing(reason: RwSignal<String>) -> bool {
-    // Same as on the server.
     reason.read().trim().chars().count() < 3
 }
 

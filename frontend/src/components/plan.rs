@@ -21,11 +21,11 @@ pub(crate) fn identity_table(
 ) -> impl IntoView + use<> {
     type Field = (&'static str, fn(&ExpectedZnode) -> String);
     let fields: [Field; 5] = [
-        ("path", |identity| identity.path.to_string()),
-        ("session", |identity| identity.session.map_or_else(|| "none".to_owned(), |id| id.to_string())),
-        ("czxid", |identity| identity.czxid.to_string()),
-        ("version", |identity| identity.version.to_string()),
-        ("data", |identity| or_unknown(identity.identity.clone())),
+        ("path", |znode| znode.path.to_string()),
+        ("session", |znode| znode.session.map_or_else(|| "none".to_owned(), |id| id.to_string())),
+        ("czxid", |znode| znode.czxid.to_string()),
+        ("version", |znode| znode.version.to_string()),
+        ("data", |znode| or_unknown(znode.identity.clone())),
     ];
     let row = |(name, read): Field| {
         let (before, after) = (read(seen), now.map(read));
@@ -157,38 +157,38 @@ const INITIAL_ROWS: usize = 20;
 /// `now` is the new plan, if it differs.
 pub(crate) fn znode_table(old: &[ExpectedZnode], now: Option<&[ExpectedZnode]>) -> impl IntoView + use<> {
     let mut rows: Vec<(ExpectedZnode, Option<&'static str>)> = match now {
-        None => old.iter().map(|identity| (identity.clone(), None)).collect(),
+        None => old.iter().map(|znode| (znode.clone(), None)).collect(),
         Some(now) => {
-            let key = |identity: &ExpectedZnode| (identity.path.clone(), identity.czxid, identity.version);
+            let key = |znode: &ExpectedZnode| (znode.path.clone(), znode.czxid, znode.version);
             let new_keys: HashSet<_> = now.iter().map(key).collect();
             let old_keys: HashSet<_> = old.iter().map(key).collect();
-            let old = old.iter().map(|identity| {
-                (identity.clone(), (!new_keys.contains(&key(identity))).then_some("deleted"))
-            });
-            let new = now.iter().filter(|identity| !old_keys.contains(&key(identity)));
-            old.chain(new.map(|identity| (identity.clone(), Some("new")))).collect()
+            let old = old
+                .iter()
+                .map(|znode| (znode.clone(), (!new_keys.contains(&key(znode))).then_some("deleted")));
+            let new = now.iter().filter(|znode| !old_keys.contains(&key(znode)));
+            old.chain(new.map(|znode| (znode.clone(), Some("new")))).collect()
         }
     };
     // Differences first.
     rows.sort_by_key(|(_, change)| change.is_none());
     let count = rows.len();
-    let row = |(identity, change): &(ExpectedZnode, Option<&'static str>)| {
-        let created = identity.created;
+    let row = |(znode, change): &(ExpectedZnode, Option<&'static str>)| {
+        let created = znode.created;
         view! {
-            <tr class:differs=change.is_some() data-testid="plan-znode" data-path=identity.path.to_string()>
+            <tr class:differs=change.is_some() data-testid="plan-znode" data-path=znode.path.to_string()>
                 <td>
-                    {identity.path.to_string()}
-                    {identity.identity.clone().map(|data| view! { <span class="soft">" " {data}</span> })}
+                    {znode.path.to_string()}
+                    {znode.identity.clone().map(|data| view! { <span class="soft">" " {data}</span> })}
                     {change.map(|label| view! { <span class="differing">" " {level_mark(Level::Warn)} {label}</span> })}
                 </td>
-                <td>{identity.czxid.to_string()}</td>
-                <td>{identity.version}</td>
+                <td>{znode.czxid.to_string()}</td>
+                <td>{znode.version}</td>
                 <td title=local_and_utc(created)>{age(created)}</td>
             </tr>
         }
         .into_any()
     };
-    let rest = collapsible_rows(rows, row);
+    let (rows, more) = collapsible_rows(rows, row);
     view! {
         <table class="identities several mono" aria-label=text::many(count as u64, "znode", "znodes")>
             <thead>
@@ -199,9 +199,9 @@ pub(crate) fn znode_table(old: &[ExpectedZnode], now: Option<&[ExpectedZnode]>) 
                     <th scope="col">"age"</th>
                 </tr>
             </thead>
-            <tbody>{rest.0}</tbody>
+            <tbody>{rows}</tbody>
         </table>
-        {rest.1}
+        {more}
     }
 }
 
@@ -220,6 +220,7 @@ pub(crate) fn excluded_znodes(excluded: &[ExcludedZnode]) -> impl IntoView + use
         .then(|| dialog_section("Not included", view! { <ul class="excluded">{rows}</ul> {more} }))
 }
 
+/// Returns the first rows, and the button that shows all.
 fn collapsible_rows<T: Clone + Send + 'static>(
     items: Vec<T>,
     row: impl Fn(&T) -> AnyView + Send + Copy + 'static,

@@ -1,4 +1,4 @@
-//! A reactive part of the page.
+//! Helpers for parts of the page that update when their signals change.
 
 use std::hash::Hash;
 use std::sync::{Arc, Mutex};
@@ -56,6 +56,7 @@ pub(crate) fn text_of<T: Send + Sync + 'static>(
     Signal::derive(move || value.read().as_ref().map(text).unwrap_or_default())
 }
 
+/// Increases whenever a signal that `track` reads changes.
 pub(crate) fn change_count(track: impl Fn() + Send + Sync + 'static) -> Memo<u32> {
     Memo::new(move |before: Option<&u32>| {
         track();

@@ -51,7 +51,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
 
     let review_again = move || {
         key.set_value(api::new_idempotency_key());
-        // Only the input must change, not the plan.
+        // The input was refused. The plan is still valid.
         if let Stage::NotExecuted(plan, _) = stage.get_untracked() {
             stage.set(Stage::Ready(plan));
             return;
@@ -68,7 +68,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
             _ => {}
         }
     };
-    // Offer an alternative to a refused action. It only makes a new plan.
+    // Opens the review of an alternative to the refused action.
     let alternative = move || match review.get_value() {
         Review { cluster, subject, action: Action::GiveBack(action), seen } => {
             let action = Action::GiveBack(GiveBack { force: true, ..action });

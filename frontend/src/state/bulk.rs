@@ -35,7 +35,7 @@ pub(crate) struct BulkJob {
     pub(crate) cluster: String,
     pub(crate) progress: BulkProgress,
     pub(crate) results: Vec<BulkResult>,
-    /// Why its progress is unknown.
+    /// The error of the last poll.
     pub(crate) connection_error: Option<String>,
     toast: Option<u32>,
 }

@@ -31,7 +31,7 @@ pub(crate) struct Permissions {
 #[derive(Default)]
 struct CachedPermissions {
     response: ArcRwSignal<Option<PermissionsBody>>,
-    /// The permissions version of the request.
+    /// [`CurrentUser::version`] at the time of the request.
     version: u64,
 }
 

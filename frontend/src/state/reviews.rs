@@ -26,7 +26,7 @@ pub(crate) struct Review {
 }
 
 impl Review {
-    /// The target as it is in the plan.
+    /// The state of the target when the plan was made.
     pub(crate) fn current_identity<'a>(&self, plan: &'a Plan) -> Option<&'a ExpectedZnode> {
         let seen = self.seen.as_ref()?;
         let same = plan.identities.iter().find(|identity| identity.path == seen.path);
@@ -159,13 +159,14 @@ impl Reviews {
         self.open.set(Some(Review { cluster: route.cluster, action, subject, seen }));
     }
 
-    /// The same from a dialog that is closing.
+    /// Like [`Self::start`], but waits until the current dialog has closed.
     pub(crate) fn start_next(self, subject: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
         let Some(route) = self.router.route_untracked() else { return };
         let review = Review { cluster: route.cluster, action, subject, seen };
         after_dialog_closes(move || self.open.set(Some(review)));
     }
 
+    /// Reopens the review of an approval request.
     pub(crate) fn resume(self, request: &ApprovalBody) {
         let plan = &request.plan;
         let target = plan.action.path();

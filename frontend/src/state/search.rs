@@ -22,7 +22,7 @@ pub(crate) struct ZnodeSearch {
     /// The merged results of all pages so far.
     pub(crate) found: RwSignal<SearchPage>,
     pub(crate) is_running: RwSignal<bool>,
-    /// Whether the search has paused before its end. It stays true until the next pause.
+    /// Whether the search has paused before its end. Stays true while it continues.
     pub(crate) can_continue: RwSignal<bool>,
     /// Whether the data of large znodes is searched completely.
     pub(crate) all_data: RwSignal<bool>,

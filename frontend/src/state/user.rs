@@ -12,7 +12,7 @@ use crate::state::{Clock, ConnectionState, Stream, browser_time_ms};
 #[derive(Clone, Copy)]
 pub(crate) struct CurrentUser {
     session: RwSignal<Option<UserBody>>,
-    /// Arrival of the session in the browser's clock.
+    /// When `session` was received, by the browser's clock.
     received_at: RwSignal<i64>,
     approvals: RwSignal<Option<Result<Vec<ApprovalBody>, ApiError>>>,
     version: RwSignal<u64>,
