@@ -69,3 +69,23 @@ async fn waits_match_api_and_open_sessions() {
     browser.wait_for_count(ROWS, 1).await;
     browser.close().await;
 }
+
+/// A panic fails `Browser::close`.
+#[tokio::test]
+async fn graph_can_close_during_a_drag_or_a_frame() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(kazoo) = fixture.kazoo().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let sessions = kazoo.queue_for_lock(&fixture.client().await, "/waits/dragged", &["ann", "bob"]).await;
+    open_screen(&browser, &fixture.console, "waits").await;
+    let node = format!("[data-testid=wait-node][data-session='{}']", sessions[0]);
+    browser.find(&node).await;
+    browser.script("window.held = []; window.requestAnimationFrame = frame => window.held.push(frame)").await;
+    browser.click_selector(&node).await;
+    browser.script("document.querySelector('.graph-window').dispatchEvent(new PointerEvent('pointerdown', {bubbles: true}))").await;
+    browser.click_selector(".rail-item[href$=queues]").await;
+    browser.wait_for_text("h1", "Queues").await;
+    browser.script("window.dispatchEvent(new PointerEvent('pointermove', {clientX: 50}))").await;
+    browser.script("window.held.splice(0).forEach(frame => frame(0))").await;
+    browser.close().await;
+}

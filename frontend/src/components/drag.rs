@@ -22,7 +22,9 @@ pub(crate) fn track_drag(
     let start = (f64::from(event.client_x()), f64::from(event.client_y()));
     let moved = window_event_listener(leptos::ev::pointermove, move |event| {
         let distance = (f64::from(event.client_x()) - start.0, f64::from(event.client_y()) - start.1);
-        if dragged.get_value() || distance.0.hypot(distance.1) > THRESHOLD {
+        // The page may close during a drag.
+        let Some(is_dragging) = dragged.try_get_value() else { return };
+        if is_dragging || distance.0.hypot(distance.1) > THRESHOLD {
             dragged.set_value(true);
             moved(distance);
         }

@@ -75,7 +75,7 @@ impl ListHandle {
     }
 
     pub(crate) fn reveal(self, index: usize) {
-        let Some(element) = self.container.get_untracked() else { return };
+        let Some(element) = self.container.try_get_untracked().flatten() else { return };
         let height = f64::from(element.client_height());
         if let Some(top) = scroll_to(index, self.row.get_untracked(), f64::from(element.scroll_top()), height)
         {
