@@ -302,6 +302,8 @@ mod tests {
             Page::Findings,
             Page::Incidents,
             Page::Recipes,
+            Page::Audit(None),
+            Page::Audit(Some("4711".to_owned())),
             Page::Tree(None),
             Page::Tree(Some("/".to_owned())),
             Page::Search,
