@@ -76,7 +76,7 @@ impl FromRequestParts<App> for ClusterContext {
         let Path(Params { cluster }) = parts
             .extract::<Path<Params>>()
             .await
-            .map_err(|_| Problem::bad_request("the path names no cluster"))?;
+            .map_err(|_| Problem::bad_request("the cluster is missing in the path"))?;
         let unknown = || {
             let detail = format!("there is no cluster called `{cluster}`; GET /api/v1/clusters lists them");
             Problem::new(RefusalCode::UnknownCluster, detail)

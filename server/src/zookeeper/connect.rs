@@ -97,7 +97,7 @@ impl ConnectString {
         let chroot = ZnodePath::parse(chroot)
             .map_err(|error| format!("the chroot `{chroot}` is not a valid path: {error}"))?;
         if servers.trim().is_empty() {
-            return Err("it names no server; write HOST:PORT, such as 10.0.0.1:2181".to_owned());
+            return Err("the server is missing; write HOST:PORT, such as 10.0.0.1:2181".to_owned());
         }
         let servers = servers.split(',').map(Server::parse).collect::<Result<_, _>>()?;
         Ok(Self { servers, chroot })
@@ -140,7 +140,7 @@ impl Server {
             None => address.split_once(':').map_or((address, None), |(name, port)| (name, Some(port))),
         };
         if name.is_empty() {
-            return Err(format!("`{text}` names no host; write HOST:PORT, such as 10.0.0.1:2181"));
+            return Err(format!("`{text}` has no host; write HOST:PORT, such as 10.0.0.1:2181"));
         }
         let is_host_character =
             |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
@@ -192,14 +192,14 @@ mod tests {
     #[test]
     fn invalid_connect_string_names_the_mistake() {
         for (text, expected) in [
-            ("", "names no server"),
-            ("/app", "names no server"),
-            (":2181", "names no host"),
+            ("", "server is missing"),
+            ("/app", "server is missing"),
+            (":2181", "has no host"),
             ("a:0", "no port"),
             ("a:x", "no port"),
             ("a:70000", "no port"),
             ("a b:1", "not a host name"),
-            ("a:1,,b:2", "names no host"),
+            ("a:1,,b:2", "has no host"),
             ("http://a:1", "not a host name"),
             ("a:1/x/../y", "chroot"),
             ("a:1//", "chroot"),

@@ -31,7 +31,8 @@ pub fn plan_tree_part(state: &ClusterState, cluster: &str, action: &Action) -> R
 
 fn combine(actions: &[Action], plan: impl Fn(&Action) -> Result<Draft, Refusal>) -> Result<Draft, Refusal> {
     let first = actions.first().ok_or_else(|| bad_request("`actions` must not be empty"))?;
-    let confirm = Confirmation { what: "how many".to_owned(), expected: actions.len().to_string() };
+    let confirm =
+        Confirmation { what: "the number of items".to_owned(), expected: actions.len().to_string() };
     // ZooKeeper has no transactions for ACLs.
     let is_transaction = !matches!(first, Action::SetAcl(_));
     let guard = match is_transaction {
