@@ -322,7 +322,7 @@ impl VisibleCluster {
         self.cluster.mirror.reader().ok_or(zookeeper::Error::NoAnswer)?.data(path).await
     }
 
-    /// The same for the ACL.
+    /// Reads the ACL of a znode from ZooKeeper, within the same limits as [`Self::read_data`].
     pub async fn read_acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), zookeeper::Error> {
         if !self.visibility.can_see(path) {
             return Err(zookeeper::Error::NoNode);

@@ -36,13 +36,13 @@ pub struct Principal {
     /// The client's address, as a trusted proxy reports it.
     pub address: IpAddr,
     pub mode: AuthMode,
-    /// May approve actions whatever the role.
+    /// May approve actions regardless of the role.
     pub approver: bool,
     /// When the user last proved their identity. `None` if they never do, for example behind a proxy.
     pub authenticated_at: Option<Instant>,
     /// When the role was taken from the configuration.
     pub role_checked_at: Instant,
-    /// `None` if each request is authenticated by itself.
+    /// `None` if each request carries its own credentials.
     pub session: Option<SessionKey>,
     /// The hash of the API token. `None` for people.
     pub token: Option<[u8; 32]>,

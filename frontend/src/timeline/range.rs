@@ -48,7 +48,7 @@ impl TimeRange {
         Self::ending_at(Timestamp(at.0 + span_ms / 2).min(now), span_ms)
     }
 
-    /// Prefers the newest range. Otherwise keeps the previous range while it contains `at`.
+    /// A range that contains `at`: the one that ends now if possible, otherwise the previous one, otherwise one around `at`.
     pub fn following(before: Option<&Self>, at: Timestamp, span_ms: i64, now: Timestamp) -> Self {
         let latest = Self::ending_at(now, span_ms);
         if latest.from <= at {
@@ -85,7 +85,7 @@ impl TimeRange {
         Self::ending_at(Timestamp(at.0 - before as i64 + span), span)
     }
 
-    /// Moves by a share of its length.
+    /// Moves the range by a fraction of its length.
     pub fn panned(self, share: f64) -> Self {
         let distance = (share * self.span_ms() as f64) as i64;
         Self::ending_at(Timestamp(self.to.0 + distance), self.span_ms())

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn blockers_stand_to_the_left() {
+    fn blockers_are_left_of_their_waiters() {
         let layout = compute_layout(&diagram(&[(2, 1, "a"), (3, 2, "a"), (4, 1, "b")]), None);
         assert_eq!([1, 2, 3, 4].map(|session| cell(&layout, session)), [(0, 0), (1, 0), (2, 0), (1, 1)]);
         assert_eq!((layout.columns, layout.rows), (3, 2));
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn transitive_waiters_end_in_a_cycle() {
+    fn transitive_waiters_terminate_on_a_cycle() {
         let diagram = diagram(&[(2, 1, "a"), (3, 2, "b"), (1, 3, "c"), (4, 3, "b"), (9, 8, "d")]);
         let sessions = |key| {
             transitive_waiters(&diagram, &node(key)).into_iter().filter_map(|key| key.session()).count()

@@ -19,7 +19,7 @@ pub(crate) use semaphore::kazoo_limit;
 pub(crate) enum HolderRule {
     /// The first member holds. Each other one waits for its predecessor.
     First { members: MemberKind, mode: LockMode },
-    /// The same for members of several libraries, which all compare the numbers.
+    /// Like `First`, for a lock that several libraries share. They all sort by the sequence number.
     FirstOfSeveral,
     /// The readers before the first writer hold, or that writer alone.
     ReadWrite { members: MemberKind, readers: ReaderRule },

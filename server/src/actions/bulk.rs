@@ -74,9 +74,9 @@ struct Progress {
 
 /// How long a planned job can be started.
 const PLAN_LIFETIME: Duration = Duration::from_secs(300);
-/// Above this number, the oldest jobs that are not running are removed.
+/// Above either limit, the oldest jobs that are not running are removed.
 const MAX_JOBS: usize = 20;
-/// The same for the number of items in all jobs.
+/// In all jobs together.
 const MAX_ITEMS: usize = 500_000;
 const MAX_RUNNING: usize = 4;
 

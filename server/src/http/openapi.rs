@@ -86,7 +86,7 @@ impl Routes {
         self.describe_last(Box::new(move |operation| operation.add_json_response::<T>(status)))
     }
 
-    /// The same for a file, or for a response without a body.
+    /// Describes a response of the last route that is a file or has no body.
     pub(super) fn returns_media(self, status: StatusCode, media_types: &'static [&str]) -> Self {
         self.describe_last(Box::new(move |operation| {
             let response = operation.add_response(status);

@@ -24,7 +24,7 @@ pub struct ConnectOptions {
 /// PEM files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificates that sign those of the servers.
+    /// The CA certificates for verifying the servers.
     pub ca: PathBuf,
     /// The console's own certificate and key, if the servers ask for one.
     pub client_certificate: Option<(PathBuf, PathBuf)>,
@@ -40,7 +40,7 @@ pub struct Credentials {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Scheme {
-    /// Sends user and password in clear.
+    /// Sends user and password in plain text.
     Digest,
     /// SASL with DIGEST-MD5.
     Sasl,

@@ -1,4 +1,4 @@
-//! Protocol buffers without their schema: fields have a number, but no name, and bytes may be a text or a message.
+//! Protocol buffers without their schema: fields have numbers instead of names, and their types are guessed.
 
 use std::fmt::{self, Write as _};
 
@@ -12,12 +12,12 @@ const MAX_DEPTH: usize = 16;
 
 enum Value<'a> {
     Number(u64),
-    /// Of fixed length.
+    /// A `fixed32` or `fixed64`.
     Bits(&'a [u8]),
     Bytes(&'a [u8]),
 }
 
-/// Whether all bytes belong to fields.
+/// Whether the data parses as fields, with no bytes left over.
 pub(super) fn is_message(data: &[u8]) -> bool {
     let mut rest = data;
     while !rest.is_empty() {
@@ -66,7 +66,7 @@ fn hex<'a>(bytes: impl Iterator<Item = &'a u8>) -> String {
     bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Reads the number and the value of the next field. `None` at the end and if it is invalid.
+/// Reads the number and the value of the next field. `None` at the end of the data, or if the field is invalid.
 fn read_field<'a>(data: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
     let tag = read_varint(data)?;
     let value = match tag & 7 {
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn fields_have_numbers_and_nested_messages() {
-        // A server of HBase with host, port and start time, then a fixed number, an empty text and bytes.
+        // An HBase server with host, port and start time, then a fixed-length number, an empty string and bytes.
         let server = b"\x0a\x11\x0a\x05host1\x10\x94}\x18\xe0\xd4\x98\xac\xd31";
         let data = [server.as_slice(), b"\x15\x01\0\0\0\x1a\0\x22\x02\xff\0"].concat();
         assert!(is_message(&data));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn other_data_is_no_message() {
+    fn other_data_is_not_a_message() {
         for data in [b"".as_slice(), &[0; 8], b"\x08", b"\x0a\x05ab", b"Gr\xfc\xdfe", &[0xff; 12]] {
             assert!(!is_message(data), "{data:?}");
         }

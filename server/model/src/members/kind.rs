@@ -13,7 +13,7 @@ pub(crate) enum MemberKind {
     KazooLease,
     /// `entry-<3 digits>-<seq>`, persistent, used by kazoo's queues.
     KazooEntry,
-    /// The same name, where a consumer has taken the entry.
+    /// A consumer's claim on a kazoo entry. It has the name of the entry.
     KazooTaken,
     /// `_c_<uuid>-lock-<seq>`, used by Curator.
     CuratorLock,

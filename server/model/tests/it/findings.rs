@@ -333,7 +333,7 @@ fn orphaned_mark_is_reported_when_it_stays() {
     zk.delete("/q-locks/queue-0000000000");
     zk.ephemeral("/q-locks/queue-0000000000", 8);
     let claimed_again = with_tree(&later, zk.tree.clone());
-    assert_eq!(find(&claimed_again, "taken_orphan"), None, "it is a new mark");
+    assert_eq!(find(&claimed_again, "taken_orphan"), None, "it is a new claim");
     // An empty directory with such a name may be an unrelated mutex.
     zk.delete("/q-locks/queue-0000000000");
     let queue = views::queue(&zk.revision(), &at("/q")).unwrap();

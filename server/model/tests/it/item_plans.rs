@@ -135,7 +135,7 @@ fn requeue_to_head_uses_number_before_first_item() {
 }
 
 #[test]
-fn requeue_to_head_checks_mark_of_new_name() {
+fn requeue_to_head_checks_claim_of_new_name() {
     let recorded = fixture("kazoo-2.11-locking-queue");
     let queue = "/r/kazoo-2.11/lqueue";
     let plan = requeue(&recorded, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
@@ -245,7 +245,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         assert!(codes(&plan.guards).contains(&"owner_gone"), "{file}");
         assert!(codes(&plan.warnings).contains(&"no_undo"), "{file}");
         assert_eq!(plan.confirm.expected, SessionId(session).last8());
-        assert_eq!(plan.identities.len(), 2, "the item and the mark: {file}");
+        assert_eq!(plan.identities.len(), 2, "the item and the claim: {file}");
 
         let forced = return_item(&with_connection(true), Tail, true).unwrap();
         let [Step::Touch { .. }, Step::Move { from, .. }, Step::Delete { .. }] = forced.steps.as_slice()
