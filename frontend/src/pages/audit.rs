@@ -73,7 +73,7 @@ enum PageKind {
 
 impl AuditLog {
     fn merge_page(&mut self, kind: PageKind, response: Result<AuditPage, ApiError>) {
-        // After a change of the filters, the response with older entries is ignored.
+        // A filter change discards the pending request for older entries, so the first page resets the flag, too.
         self.loading_older &= kind == PageKind::Newest;
         self.error = response.as_ref().err().map(ApiError::message);
         let Ok(page) = response else { return };
@@ -119,6 +119,11 @@ pub(crate) fn Audit() -> impl IntoView {
             // Ignore responses for other filters.
             if filters.try_get_untracked().as_ref() == Some(&filter) {
                 let _ = log.try_update(|log| {
+                    // Another response has moved the cursor.
+                    if kind == PageKind::Older && after != log.next {
+                        log.loading_older = false;
+                        return;
+                    }
                     log.merge_page(kind, response);
                     log.filters = filter;
                 });
