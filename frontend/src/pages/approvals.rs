@@ -112,8 +112,7 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
         | Action::GiveBack(_)
         | Action::DeadLetter(_)
         | Action::Replay(_)
-        | Action::Put(_)
-        | Action::Batch(_) => Page::Queue(subject.clone()),
+        | Action::Put(_) => Page::Queue(subject.clone()),
         // The subject of a deleted item is its queue.
         Action::Delete(target) if target.path != original.plan.subject => Page::Queue(subject.clone()),
         Action::Delete(_)
@@ -121,6 +120,7 @@ fn card(request: Memo<Option<ApprovalBody>>, chosen: Memo<bool>) -> Option<AnyVi
         | Action::Create(_)
         | Action::SetData(_)
         | Action::SetAcl(_)
+        | Action::Batch(_)
         | Action::Restore(_) => Page::Tree(Some(subject.clone())),
     };
     let href = Route::new(&original.cluster, page).href();
