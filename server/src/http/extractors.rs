@@ -76,7 +76,7 @@ impl FromRequestParts<App> for ClusterContext {
         let Path(Params { cluster }) = parts
             .extract::<Path<Params>>()
             .await
-            .map_err(|_| Problem::bad_request("the cluster is missing in the path"))?;
+            .map_err(|_| Problem::bad_request("the cluster is missing from the path"))?;
         let unknown = || {
             let detail = format!("there is no cluster called `{cluster}`; GET /api/v1/clusters lists them");
             Problem::new(RefusalCode::UnknownCluster, detail)
@@ -94,9 +94,10 @@ impl FromRequestParts<App> for ActionContext {
         let ClusterContext { cluster, principal, .. } =
             ClusterContext::from_request_parts(parts, app).await?;
         let actions = parts.extensions.get::<Arc<Actions>>();
-        actions
-            .and_then(|actions| actions.context(&cluster.config.name, principal))
-            .ok_or_else(Problem::internal)
+        actions.and_then(|actions| actions.context(&cluster.config.name, principal)).ok_or_else(|| {
+            tracing::error!("a route is missing the extension with the actions");
+            Problem::internal()
+        })
     }
 }
 
