@@ -51,7 +51,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     let current = Memo::new(move |_| action.get());
     let body = move || match current.get() {
         None => skeleton(8),
-        Some(Err(error)) => error_state("Cannot load the audit entry", error.message()),
+        Some(Err(error)) => error_state("Could not load the audit entry", error.message()),
         Some(Ok(action)) => entry_body(&action).into_any(),
     };
     let title = view! { <h1 class="path-title">{dynamic(title)}</h1> };

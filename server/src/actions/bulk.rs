@@ -76,7 +76,7 @@ struct Progress {
 const PLAN_LIFETIME: Duration = Duration::from_secs(300);
 /// Above either limit, the oldest jobs that are not running are removed.
 const MAX_JOBS: usize = 20;
-/// In all jobs together.
+/// The maximum number of items in all jobs.
 const MAX_ITEMS: usize = 500_000;
 const MAX_RUNNING: usize = 4;
 
@@ -124,7 +124,7 @@ impl ActionContext {
             return Ok(());
         }
         let jobs = &self.actions.bulk_jobs;
-        // Also here, so that the refusal does not use up the rate limit.
+        // Check before authorizing, so that a refusal does not use up the rate limit. `start` checks again.
         check_running_jobs(&jobs.0.lock())?;
         let justification = Justification {
             reason: request.reason.trim(),
