@@ -21,6 +21,13 @@ pub enum Message {
     Binary(Vec<u8>),
 }
 
+/// The bytes of a frame before and after its last field. With it, many subscribers share one encoding of that field.
+#[derive(Debug)]
+pub struct Envelope {
+    pub head: Vec<u8>,
+    pub tail: &'static [u8],
+}
+
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
     #[error("a frame is at most {} bytes long", Codec::MAX_CLIENT_BYTES)]
@@ -40,6 +47,27 @@ pub enum EncodeError {
     Postcard(#[from] postcard::Error),
     #[error("a frame could not be written as zooscope.v1.json")]
     Json(#[from] serde_json::Error),
+}
+
+impl Message {
+    pub fn into_bytes(self) -> Vec<u8> {
+        match self {
+            Self::Text(text) => text.into_bytes(),
+            Self::Binary(bytes) => bytes,
+        }
+    }
+}
+
+impl Envelope {
+    /// `head` is the number of the frame's variant, and its first fields.
+    fn postcard(head: &impl Serialize) -> Self {
+        // Encoding numbers cannot fail.
+        Self { head: postcard::to_stdvec(head).unwrap_or_default(), tail: b"" }
+    }
+
+    fn json(head: String) -> Self {
+        Self { head: head.into_bytes(), tail: b"}}" }
+    }
 }
 
 impl Codec {
@@ -65,38 +93,26 @@ impl Codec {
         })
     }
 
-    /// Wraps encoded content in a [`ServerFrame::Snapshot`], so that many subscribers share one encoding.
-    ///
-    /// [`ServerFrame::Snapshot`]: crate::ServerFrame::Snapshot
-    pub fn snapshot(self, id: SubscriptionId, revision: RevisionId, content: &Message) -> Message {
-        match content {
-            Message::Binary(content) => Self::postcard_frame(&(1_u32, id, revision), content),
-            Message::Text(content) => Message::Text(format!(
-                r#"{{"snapshot":{{"id":{},"revision":{},"content":{content}}}}}"#,
+    /// The envelope that turns encoded content into a [`ServerFrame::Snapshot`](crate::ServerFrame::Snapshot).
+    pub fn snapshot_envelope(self, id: SubscriptionId, revision: RevisionId) -> Envelope {
+        match self {
+            Self::Postcard => Envelope::postcard(&(1_u32, id, revision)),
+            Self::Json => Envelope::json(format!(
+                r#"{{"snapshot":{{"id":{},"revision":{},"content":"#,
                 id.0, revision.0
             )),
         }
     }
 
-    /// Wraps an encoded delta in a [`ServerFrame::Delta`].
-    ///
-    /// [`ServerFrame::Delta`]: crate::ServerFrame::Delta
-    pub fn delta(self, id: SubscriptionId, from: RevisionId, to: RevisionId, delta: &Message) -> Message {
-        match delta {
-            Message::Binary(delta) => Self::postcard_frame(&(2_u32, id, from, to), delta),
-            Message::Text(delta) => Message::Text(format!(
-                r#"{{"delta":{{"id":{},"from":{},"to":{},"delta":{delta}}}}}"#,
+    /// The envelope that turns an encoded delta into a [`ServerFrame::Delta`](crate::ServerFrame::Delta).
+    pub fn delta_envelope(self, id: SubscriptionId, from: RevisionId, to: RevisionId) -> Envelope {
+        match self {
+            Self::Postcard => Envelope::postcard(&(2_u32, id, from, to)),
+            Self::Json => Envelope::json(format!(
+                r#"{{"delta":{{"id":{},"from":{},"to":{},"delta":"#,
                 id.0, from.0, to.0
             )),
         }
-    }
-
-    /// A frame in postcard from the number of its variant, its first fields and its encoded last field.
-    fn postcard_frame(head: &impl Serialize, last: &[u8]) -> Message {
-        // Encoding numbers cannot fail.
-        let mut bytes = postcard::to_stdvec(head).unwrap_or_default();
-        bytes.extend_from_slice(last);
-        Message::Binary(bytes)
     }
 
     pub fn decode<F: DeserializeOwned>(self, message: &Message) -> Result<F, DecodeError> {

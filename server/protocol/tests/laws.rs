@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
-use zooscope_protocol::codec::{Codec, Message};
+use zooscope_protocol::codec::{Codec, Envelope, Message};
 use zooscope_protocol::delta::Row;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
@@ -294,11 +294,13 @@ proptest! {
     fn frame_with_encoded_content_equals_encoded_frame(a in content(), b in content(), id in any::<u32>(), from in 0..(1_u64 << 53), to in 0..(1_u64 << 53)) {
         let (id, from, to) = (SubscriptionId(id), RevisionId(from), RevisionId(to));
         for codec in Codec::ALL {
-            let written = codec.snapshot(id, to, &codec.encode(&b).unwrap());
-            prop_assert_eq!(written, codec.encode(&ServerFrame::Snapshot { id, revision: to, content: b.clone() }).unwrap());
+            let wrap = |Envelope { head, tail }, field: Message| [head, field.into_bytes(), tail.to_vec()].concat();
+            let encode = |frame: ServerFrame| codec.encode(&frame).unwrap().into_bytes();
+            let written = wrap(codec.snapshot_envelope(id, to), codec.encode(&b).unwrap());
+            prop_assert_eq!(written, encode(ServerFrame::Snapshot { id, revision: to, content: b.clone() }));
             if let Some(delta) = Delta::between(&a, &b) {
-                let written = codec.delta(id, from, to, &codec.encode(&delta).unwrap());
-                prop_assert_eq!(written, codec.encode(&ServerFrame::Delta { id, from, to, delta }).unwrap());
+                let written = wrap(codec.delta_envelope(id, from, to), codec.encode(&delta).unwrap());
+                prop_assert_eq!(written, encode(ServerFrame::Delta { id, from, to, delta }));
             }
         }
     }

@@ -13,6 +13,7 @@ use axum::http::header::SEC_WEBSOCKET_PROTOCOL;
 use axum::response::Response;
 use futures::SinkExt;
 use futures::stream::{FuturesUnordered, StreamExt};
+use hyper::body::Buf;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -237,15 +238,15 @@ impl Connection<'_> {
     }
 
     async fn send(&mut self, frame: &ServerFrame) -> Result<(), Disconnect> {
-        self.send_encoded(self.codec.encode(frame)).await
+        self.send_encoded(self.codec.encode(frame).map(|message| Bytes::from(message.into_bytes()))).await
     }
 
-    async fn send_encoded(&mut self, message: Result<Message, EncodeError>) -> Result<(), Disconnect> {
+    async fn send_encoded(&mut self, message: Result<impl Buf, EncodeError>) -> Result<(), Disconnect> {
         let message = message.map_err(|error| {
             tracing::error!(error = %telemetry::error_chain(&error), "cannot encode a frame");
             Disconnect::Bye("the console cannot encode a frame; see its log")
         })?;
-        match timeout(SEND_TIMEOUT, send_in_frames(&mut self.socket, message)).await {
+        match timeout(SEND_TIMEOUT, send_in_frames(&mut self.socket, self.codec, message)).await {
             Ok(Ok(())) => {
                 self.app.metrics.stream_frames.inc();
                 Ok(())
@@ -287,15 +288,18 @@ async fn open_socket(upgrade: OnUpgrade) -> Result<Socket, hyper::Error> {
 }
 
 /// A socket keeps a buffer as large as its longest frame, so long messages are split. The socket is unusable if this is cancelled.
-async fn send_in_frames(socket: &mut Socket, message: Message) -> Result<(), tungstenite::Error> {
-    let (kind, mut rest) = match message {
-        Message::Text(text) => (Data::Text, Bytes::from(text)),
-        Message::Binary(bytes) => (Data::Binary, Bytes::from(bytes)),
-    };
-    let mut kind = OpCode::Data(kind);
+async fn send_in_frames(
+    socket: &mut Socket,
+    codec: Codec,
+    mut message: impl Buf,
+) -> Result<(), tungstenite::Error> {
+    let mut kind = OpCode::Data(match codec {
+        Codec::Json => Data::Text,
+        Codec::Postcard => Data::Binary,
+    });
     loop {
-        let frame = rest.split_to(rest.len().min(MAX_FRAME_BYTES));
-        let last = rest.is_empty();
+        let frame = message.copy_to_bytes(message.remaining().min(MAX_FRAME_BYTES));
+        let last = !message.has_remaining();
         // It waits until the previous frame was written.
         socket.feed(tungstenite::Message::Frame(Frame::message(frame, kind, last))).await?;
         if last {

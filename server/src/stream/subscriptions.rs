@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock, Weak};
 
+use hyper::body::{Buf, Bytes};
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::time::{Duration, Instant};
@@ -142,15 +143,15 @@ impl Subscription {
 }
 
 impl Update {
-    pub(super) fn encode(&self, codec: Codec) -> Result<Message, EncodeError> {
-        match self {
+    /// The message. It refers to the shared encoding instead of copying it for each browser.
+    pub(super) fn encode(&self, codec: Codec) -> Result<impl Buf + use<>, EncodeError> {
+        let (envelope, field) = match self {
             Self::Snapshot { id, revision, view } => {
-                view.content.get(codec).map(|content| codec.snapshot(*id, *revision, content))
+                (codec.snapshot_envelope(*id, *revision), view.content.get(codec)?)
             }
-            Self::Delta { id, from, to, delta } => {
-                delta.get(codec).map(|delta| codec.delta(*id, *from, *to, delta))
-            }
-        }
+            Self::Delta { id, from, to, delta } => (codec.delta_envelope(*id, *from, *to), delta.get(codec)?),
+        };
+        Ok(Bytes::from(envelope.head).chain(field.clone()).chain(envelope.tail))
     }
 }
 
@@ -245,19 +246,21 @@ impl SharedView {
 #[derive(Debug)]
 pub(super) struct EncodedValue<T> {
     value: T,
-    messages: [OnceLock<Message>; Codec::ALL.len()],
+    encodings: [OnceLock<Bytes>; Codec::ALL.len()],
 }
 
 impl<T: Serialize> EncodedValue<T> {
     fn new(value: T) -> Self {
-        Self { value, messages: Default::default() }
+        Self { value, encodings: Default::default() }
     }
 
-    fn get(&self, codec: Codec) -> Result<&Message, EncodeError> {
-        let cached = &self.messages[codec as usize];
+    fn get(&self, codec: Codec) -> Result<&Bytes, EncodeError> {
+        let cached = &self.encodings[codec as usize];
         match cached.get() {
-            Some(message) => Ok(message),
-            None => codec.encode(&self.value).map(|message| cached.get_or_init(|| message)),
+            Some(bytes) => Ok(bytes),
+            None => {
+                codec.encode(&self.value).map(|message| cached.get_or_init(|| message.into_bytes().into()))
+            }
         }
     }
 }
@@ -413,7 +416,12 @@ mod tests {
     /// Applies the updates to the replica. All codecs decode to the same frame.
     fn deliver(updates: Vec<Update>, replica: &mut Replica) {
         for update in updates {
-            let [one, other] = Codec::ALL.map(|codec| codec.decode(&update.encode(codec).unwrap()).unwrap());
+            let [binary, text] = [Codec::Postcard, Codec::Json].map(|codec| {
+                let mut message = update.encode(codec).unwrap();
+                message.copy_to_bytes(message.remaining()).to_vec()
+            });
+            let one = Codec::Postcard.decode(&Message::Binary(binary)).unwrap();
+            let other = Codec::Json.decode(&Message::Text(String::from_utf8(text).unwrap())).unwrap();
             assert_eq!(one, other);
             replica.receive(one);
         }
