@@ -15,6 +15,15 @@ use crate::helpers::{
 const CHILDREN: usize = 100_000;
 const ROWS: &str = "[data-testid=tree-row]";
 const PANEL: &str = "[data-testid=node-panel]";
+/// Sends the frames of the page 150 ms apart, so that each reply is rendered before the next one arrives.
+const DELAY_REQUESTS: &str = r"
+    const send = WebSocket.prototype.send;
+    let queue = Promise.resolve();
+    WebSocket.prototype.send = function (frame) {
+        const copy = frame.slice();
+        queue = queue.then(() => new Promise(done => setTimeout(done, 150))).then(() => send.call(this, copy));
+    };
+";
 
 #[tokio::test]
 async fn tree_shows_large_directory_and_html_as_text() {
@@ -141,6 +150,35 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
     browser.wait_until_gone(&linked).await;
     browser.script("document.querySelector('[data-testid=create-button]').focus()").await;
     tab_to(&browser, ROWS).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn linked_znode_keeps_focus_on_slow_connection() {
+    let Some(fixture) = FIXTURE.get().await else { return };
+    let Some(browser) = Browser::start().await else { return };
+    let client = fixture.client().await;
+    zookeeper::create_children(&client, "/far", "n", 2_000, b"").await;
+    zookeeper::put(&client, "/far/n001000/child", b"").await;
+    fixture.console.wait_for_znode("/far/n001000/child").await;
+    let follow_link = async |path: &str| {
+        open_screen(&browser, &fixture.console, "tree").await;
+        browser.script(DELAY_REQUESTS).await;
+        let link = format!(
+            "history.pushState(null, '', '?path={path}'); dispatchEvent(new PopStateEvent('popstate'))"
+        );
+        browser.script(&link).await;
+    };
+    for path in ["/far/n001500", "/far/n001000/child"] {
+        follow_link(path).await;
+        wait_for_focus(&browser, &row_selector("tree", path)).await;
+        short_pause().await;
+        assert_eq!(has_focus(&browser, &row_selector("tree", path)).await, Ok(()), "{path}");
+    }
+
+    // A link to a missing znode must not stop the visible rows from loading.
+    follow_link("/far/n001500-missing/child").await;
+    browser.find(&row_selector("tree", "/far/n000000")).await;
     browser.close().await;
 }
 

@@ -86,6 +86,10 @@ pub(crate) fn Tree() -> impl IntoView {
     });
     reveal_selected(tree, handle);
     Effect::new(move || {
+        // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
+        if tree.focus.read().as_ref().is_some_and(|path| directories.expects(path)) {
+            return;
+        }
         for (path, visible) in rows.read().visible_children(handle.range.get()) {
             untrack(|| directories.follow(&path, &visible));
         }

@@ -146,6 +146,11 @@ impl Stream {
         self.with(id, |content| content.is_some())
     }
 
+    /// Whether the content or a refusal has arrived.
+    pub(crate) fn is_answered(self, id: SubscriptionId) -> bool {
+        self.has_content(id) || self.refusal(id).is_some()
+    }
+
     pub(crate) fn heartbeat(self, cluster: &str) -> Option<ClusterHeartbeat> {
         let at = self.server.read().as_ref()?.clusters.iter().position(|name| name == cluster)?;
         self.heartbeats.with(|(heartbeats, _)| heartbeats.get(at).copied())
@@ -413,8 +418,7 @@ pub(crate) fn use_cluster_view(
     Effect::new(move || {
         let (requested, shown) = (handle.requested_id.get(), handle.shown_id.get_untracked());
         // If the request is refused, show the reason instead of the old content.
-        let is_answered = |id| stream.has_content(id) || stream.refusal(id).is_some();
-        let is_ready = || shown.is_none() || requested.is_none_or(is_answered);
+        let is_ready = || shown.is_none() || requested.is_none_or(|id| stream.is_answered(id));
         if requested != shown && is_ready() {
             handle.shown_id.set(requested);
             if let Some(shown) = shown {

@@ -82,12 +82,23 @@ impl OpenDirectories {
 
     /// Opens the ancestors of a znode, and loads the windows that contain its path.
     pub(super) fn reveal(self, path: &str) {
-        let mut paths = ancestors(path);
-        paths.push(path.to_owned());
-        for (directory, child) in paths.iter().zip(&paths[1..]) {
-            if self.child(child).is_none() {
-                self.load(directory, 0, child.rsplit('/').next());
+        for (directory, child) in steps_to(path) {
+            if self.child(&child).is_none() {
+                self.load(&directory, 0, child.rsplit('/').next());
             }
+        }
+    }
+
+    /// Whether the row of a znode is loaded, or may still arrive with a requested window.
+    pub(super) fn expects(self, path: &str) -> bool {
+        steps_to(path).all(|(directory, child)| self.is_loading(&directory) || self.child(&child).is_some())
+    }
+
+    fn is_loading(self, path: &str) -> bool {
+        match self.windows.read().get(path) {
+            Some(Window { next: Some(next), .. }) => self.stream.refusal(*next).is_none(),
+            Some(Window { shown, .. }) => !self.stream.is_answered(*shown),
+            None => false,
         }
     }
 
@@ -183,4 +194,11 @@ impl OpenDirectories {
             self.stream.unsubscribe(next);
         }
     }
+}
+
+/// Each ancestor of a znode with its child on the way there, from the root down.
+fn steps_to(path: &str) -> impl Iterator<Item = (String, String)> {
+    let directories = ancestors(path);
+    let children = directories.clone().into_iter().skip(1).chain([path.to_owned()]);
+    directories.into_iter().zip(children)
 }
