@@ -133,14 +133,21 @@ fn queue_of_deleted<'a>(
     state: &'a ClusterState,
     directory: &ZnodePath,
 ) -> Result<Option<(ZnodePath, &'a DetectedQueue)>, Refusal> {
-    let candidates = [Some(directory.clone()), directory.parent()];
-    if let Some(path) = candidates.into_iter().flatten().find(|path| state.lock(path).is_some()) {
+    if let Some(path) = enclosing_lock(state, directory) {
         return Err(not_allowed(format!(
             "it was a contender of the lock `{path}`. Another client may hold the lock now, so restoring this znode could result in two \
              holders. Its client must acquire the lock again"
         )));
     }
     Ok(queue_with_items(state, directory))
+}
+
+/// The lock whose contenders may be children of this directory. No znode is restored there.
+pub(super) fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
+    [Some(directory.clone()), directory.parent()]
+        .into_iter()
+        .flatten()
+        .find(|path| state.lock(path).is_some())
 }
 
 fn queue_warnings(path: &ZnodePath, queue: &DetectedQueue) -> Vec<PlanMessage> {

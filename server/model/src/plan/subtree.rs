@@ -6,6 +6,7 @@ use zooscope_protocol::action::Confirmation;
 use zooscope_protocol::{Plan, PlanMessage, Refusal, RefusalCode, SessionId, Step, Target, ZnodePath};
 
 use super::protection::{LockOrQueue, check_change};
+use super::restore::enclosing_lock;
 use super::{Draft, current_znode, expected_znode, identity_guards, not_allowed, watchers_effect};
 use crate::state::ClusterState;
 use crate::tree::Znode;
@@ -132,7 +133,10 @@ pub fn deletable_tree<'a>(
     let mut effects =
         vec![PlanMessage::new("is_gone", format!("{subject} deleted, with {bytes} bytes of data."))];
     effects.extend(watchers_effect(state, |path| path.is_within(&target.path)));
-    if owners.values().sum::<usize>() < znodes.len() {
+    if target.path.parent().is_some_and(|parent| enclosing_lock(state, &parent).is_some()) {
+        let sentence = "This cannot be undone: the console does not restore znodes inside a lock.";
+        warnings.push(PlanMessage::new("no_undo", sentence));
+    } else if owners.values().sum::<usize>() < znodes.len() {
         effects.push(PlanMessage::new(
             "can_be_restored",
             "Data and ACLs are stored with the audit log first, and can be restored from there.",

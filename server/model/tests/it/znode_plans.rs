@@ -111,6 +111,19 @@ fn members_and_system_znodes_refuse_changes() {
 }
 
 #[test]
+fn delete_promises_undo_only_if_restore_works() {
+    for (path, can_be_restored) in [("/app/config/note", true), ("/app/lock/note", false)] {
+        let mut tree = app();
+        tree.create(path, 0, b"x");
+        let plan = delete(&tree.revision(), path).unwrap();
+        assert_eq!(has(&plan.effects, "can_be_restored"), can_be_restored, "{path}");
+        assert_eq!(has(&plan.warnings, "no_undo"), !can_be_restored, "{path}");
+        let restored = restore(&app().revision(), Restoration::Recreate, &[saved(path, Zxid::default(), 0)]);
+        assert_eq!(restored.is_ok(), can_be_restored, "{path}");
+    }
+}
+
+#[test]
 fn create_adds_missing_parents() {
     let revision = app().revision();
     let plan = create(&revision, "/app/a/b", CreateMode::Persistent).unwrap();
