@@ -196,6 +196,7 @@ impl LoginThrottle {
     /// Undoes a recorded failure whose password was not verified.
     pub(super) fn undo_failure(&self, name: &str, address: IpAddr) {
         self.for_each_level(name, address, |_, failures| failures.undo_last());
+        self.unsaved.store(true, Ordering::Relaxed);
     }
 
     fn for_each_level(&self, name: &str, address: IpAddr, mut update: impl FnMut(Level, &mut Failures)) {
@@ -303,6 +304,16 @@ mod tests {
         assert!(std::fs::metadata(&file).unwrap().len() < LoginThrottle::MAX_FILE_BYTES / 3);
         let restarted = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         assert!(restarted.check("ann", address(1)).unwrap_err() + Duration::from_secs(60) > before);
+    }
+
+    #[test]
+    fn undone_failure_is_saved() {
+        let folder = tempfile::tempdir().unwrap();
+        let throttle = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
+        throttle.record_failure("ann", address(1));
+        throttle.save();
+        throttle.undo_failure("ann", address(1));
+        assert!(throttle.has_unsaved());
     }
 
     #[test]
