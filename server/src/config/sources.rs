@@ -72,7 +72,7 @@ impl Sources {
         for (name, text) in variables {
             match name.strip_prefix(PREFIX) {
                 Some(key) => values.push((key.to_ascii_lowercase().replace("__", "."), parse_value(&text))),
-                None => refuse_unknown(&name)?,
+                None => refuse_unknown(&name, &text)?,
             }
         }
         // Entry 2 of a list must exist before entry 10.
@@ -166,7 +166,7 @@ fn is_within(key: &str, parent: &str) -> bool {
 }
 
 /// Otherwise a console with `ZOOSCOPE_AUTH_MODE` would start without sign-in.
-fn refuse_unknown(name: &str) -> Result<(), Error> {
+fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
     const KNOWN: [&str; 12] = [
         "CLIENT_LOG",
         "CLUSTER",
@@ -182,7 +182,9 @@ fn refuse_unknown(name: &str) -> Result<(), Error> {
         "ZOOKEEPER",
     ];
     let Some(rest) = name.strip_prefix("ZOOSCOPE_") else { return Ok(()) };
-    let is_from_kubernetes = name.contains("_SERVICE_") || name.contains("_PORT");
+    // Kubernetes sets `<service>_PORT` to a URL. A plain number is a user's attempt to set the port.
+    let is_service_url = name.ends_with("_PORT") && value.contains("://");
+    let is_from_kubernetes = is_service_url || name.contains("_SERVICE_") || name.contains("_PORT_");
     let is_from_tests = matches!(rest, "BIN" | "FAILPOINTS") || rest.starts_with("PEERS_");
     if KNOWN.contains(&rest) || is_from_kubernetes || is_from_tests {
         return Ok(());
@@ -278,6 +280,20 @@ mod tests {
     }
 
     #[test]
+    fn variables_of_kubernetes_services_are_ignored() {
+        let variables = [
+            ("ZOOSCOPE_PORT", "tcp://10.0.0.1:9180"),
+            ("ZOOSCOPE_OPS_PORT", "tcp://10.0.0.2:9181"),
+            ("ZOOSCOPE_PORT_9180_TCP", "tcp://10.0.0.1:9180"),
+            ("ZOOSCOPE_PORT_9180_TCP_PORT", "9180"),
+            ("ZOOSCOPE_SERVICE_HOST", "10.0.0.1"),
+            ("ZOOSCOPE_SERVICE_PORT", "9180"),
+        ];
+        let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Sources::default().apply(variables).unwrap();
+    }
+
+    #[test]
     fn errors_name_the_variable() {
         for name in [
             "ZOOSCOPE__AUTH__MOD",
@@ -287,6 +303,8 @@ mod tests {
             "ZOOSCOPE__CLUSTER__NAME",
             "ZOOSCOPE_AUTH_MODE",
             "ZOOSCOPE_READONLY",
+            "ZOOSCOPE_LISTEN_PORT",
+            "ZOOSCOPE_PORT",
         ] {
             let mut sources = Sources::default();
             let applied = sources.apply([(name.to_owned(), "x".to_owned())].into_iter());
