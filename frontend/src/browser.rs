@@ -45,12 +45,25 @@ pub(crate) fn set_focus(element: Option<impl JsCast>) {
 pub(crate) fn focus_without_scrolling<E: ElementType<Output: JsCast + Clone>>(element: NodeRef<E>) {
     Effect::new(move || {
         let Some(element) = element.get() else { return };
-        request_animation_frame(move || {
-            let options = web_sys::FocusOptions::new();
-            options.set_prevent_scroll(true);
-            let _ = element.unchecked_ref::<HtmlElement>().focus_with_options(&options);
-        });
+        request_animation_frame(move || focus_in_place(element.unchecked_ref()));
     });
+}
+
+/// Restores the focus if the current update of the DOM drops it by moving the focused element.
+pub(crate) fn keep_focus() {
+    let focused = || document().active_element().filter(|element| element.tag_name() != "BODY");
+    let Some(element) = focused() else { return };
+    queue_microtask(move || {
+        if focused().is_none() {
+            focus_in_place(element.unchecked_ref());
+        }
+    });
+}
+
+fn focus_in_place(element: &HtmlElement) {
+    let options = web_sys::FocusOptions::new();
+    options.set_prevent_scroll(true);
+    let _ = element.focus_with_options(&options);
 }
 
 /// Waits until a closing dialog has restored the focus, so that the next one can restore it too.

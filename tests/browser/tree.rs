@@ -144,6 +144,10 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
     zookeeper::put(&client, "/wide/a-new-child", b"").await;
     browser.wait_for_attribute(&linked, "aria-posinset", "15002").await;
     assert_eq!(has_focus(&browser, &linked).await, Ok(()), "the row stays focused when rows are added");
+    // Leptos moves the DOM nodes of the rows if they shift by more than one position.
+    zookeeper::create_children(&client, "/wide", "b", 3, b"").await;
+    browser.wait_for_attribute(&linked, "aria-posinset", "15005").await;
+    assert_eq!(has_focus(&browser, &linked).await, Ok(()), "the row stays focused when it is moved");
 
     // Tab leads to the tree even if the selected row is not rendered.
     browser.script("document.querySelector('.rows.t-tree').scrollTop = 0").await;

@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use leptos::prelude::*;
 
+use crate::browser::keep_focus;
+
 /// All parts have one type, to keep the program small. Closures would each add their own rendering code.
 pub(crate) type Dynamic = Arc<Mutex<dyn FnMut() -> AnyView + Send>>;
 
@@ -37,6 +39,11 @@ type Keys<K> = Box<dyn Fn() -> Vec<K> + Send + Sync>;
 type Render<K> = Arc<dyn Fn(K, ReadSignal<usize>) -> AnyView + Send + Sync>;
 
 fn rows<K: Clone + Eq + Hash + Send + Sync + 'static>(keys: Keys<K>, render: Render<K>) -> AnyView {
+    // Leptos removes a row from the DOM to move it.
+    let keys = move || {
+        keep_focus();
+        keys()
+    };
     view! { <ForEnumerate each=keys key=|key| key.clone() children=move |index, key| render(key, index)/> }
         .into_any()
 }
