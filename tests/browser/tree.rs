@@ -180,9 +180,14 @@ async fn linked_znode_keeps_focus_on_slow_connection() {
         assert_eq!(has_focus(&browser, &row_selector("tree", path)).await, Ok(()), "{path}");
     }
 
-    // A link to a missing znode must not stop the visible rows from loading.
+    // A link to a missing znode or an invalid path must not stop the visible rows from loading.
     follow_link("/far/n001500-missing/child").await;
     browser.find(&row_selector("tree", "/far/n000000")).await;
+    follow_link("not-a-path").await;
+    toggle(&browser, "/far").await;
+    browser.find(&row_selector("tree", "/far/n000000")).await;
+    browser.script("document.querySelector('.rows.t-tree').scrollTop = 1500 * 32").await;
+    browser.find(&row_selector("tree", "/far/n001500")).await;
     browser.close().await;
 }
 

@@ -91,7 +91,9 @@ impl OpenDirectories {
 
     /// Whether the row of a znode is loaded, or may still arrive with a requested window.
     pub(super) fn expects(self, path: &str) -> bool {
-        steps_to(path).all(|(directory, child)| self.is_loading(&directory) || self.child(&child).is_some())
+        ZnodePath::parse(path).is_ok()
+            && steps_to(path)
+                .all(|(directory, child)| self.is_loading(&directory) || self.child(&child).is_some())
     }
 
     fn is_loading(self, path: &str) -> bool {
