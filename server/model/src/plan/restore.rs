@@ -135,14 +135,14 @@ fn queue_of_deleted<'a>(
 ) -> Result<Option<(ZnodePath, &'a DetectedQueue)>, Refusal> {
     if let Some(path) = enclosing_lock(state, directory) {
         return Err(not_allowed(format!(
-            "it was a contender of the lock `{path}`. Another client may hold the lock now, so restoring this znode could result in two \
-             holders. Its client must acquire the lock again"
+            "it was inside the lock `{path}`. Another client may hold the lock now, so restoring a znode there could result in two \
+             holders. If it was a contender, its client must acquire the lock again"
         )));
     }
     Ok(queue_with_items(state, directory))
 }
 
-/// The lock whose contenders may be children of this directory. No znode is restored there.
+/// The lock at this directory or its parent. Deleted children of such a directory are never restored.
 pub(super) fn enclosing_lock(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
     [Some(directory.clone()), directory.parent()]
         .into_iter()
