@@ -189,6 +189,9 @@ fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
     if KNOWN.contains(&rest) || is_from_kubernetes || is_from_tests {
         return Ok(());
     }
+    if name.ends_with("_PORT") {
+        return invalid(name, "unknown variable; set the port with ZOOSCOPE_LISTEN, as in 127.0.0.1:9180");
+    }
     invalid(
         name,
         "unknown variable; check its spelling, and write keys with two underscores, as in ZOOSCOPE__AUTH__MODE",
