@@ -155,7 +155,8 @@ pub(crate) async fn close_plan_by_keyboard(browser: &Browser) {
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 
-pub(crate) const SIGN_IN_PAGE: &str = "[data-testid=sign-in]";
+/// The form appears after the 401 response that the sign-in page causes and the browser logs.
+pub(crate) const SIGN_IN_FORM: &str = "[data-testid=sign-in] form";
 
 /// Like [`Fixture::start_with_users`], for a production cluster.
 pub(crate) async fn start_with_users(config: &str) -> Option<Fixture> {
@@ -175,6 +176,6 @@ pub(crate) async fn sign_in(browser: &Browser, user: &str) {
     browser.clear_console_errors().await;
     wait_for_focus(browser, "[data-testid=sign-in-user]").await;
     browser.type_keys(&format!("{user}{}{PASSWORD}{}", Key::Tab, Key::Enter)).await;
-    browser.wait_until_gone(SIGN_IN_PAGE).await;
+    browser.wait_until_gone(SIGN_IN_FORM).await;
     browser.clear_console_errors().await;
 }

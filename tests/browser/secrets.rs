@@ -9,7 +9,7 @@ use harness::{Console, zookeeper};
 use serde_json::Value;
 
 use crate::helpers::{
-    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_PAGE, sign_in, start_with_users, wait_until_live,
+    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, sign_in, start_with_users, wait_until_live,
 };
 
 /// Name and value.
@@ -117,12 +117,12 @@ async fn browser_keeps_no_secrets() {
 
     browser.click("person").await;
     browser.click("sign-out").await;
-    browser.find(SIGN_IN_PAGE).await;
+    browser.find(SIGN_IN_FORM).await;
     assert_no_leak(&browser, &mut events, &mut log, &secrets, "signed out").await;
     assert!(browser.client().get_all_cookies().await.unwrap().is_empty(), "no cookies are left");
     // The back button shows nothing either.
     browser.script("history.back()").await;
-    browser.find(SIGN_IN_PAGE).await;
+    browser.find(SIGN_IN_FORM).await;
     assert_no_leak(&browser, &mut events, &mut log, &secrets, "gone back").await;
     assert_traffic_was_recorded(&events);
     browser.clear_console_errors().await;

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_PAGE, has_focus, open_as, open_screen, row_selector,
+    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, has_focus, open_as, open_screen, row_selector,
     short_pause, sign_in, start_with_users, wait_until_live,
 };
 
@@ -60,10 +60,10 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
 
     browser.click("person").await;
     browser.click("sign-out").await;
-    browser.find(SIGN_IN_PAGE).await;
+    browser.find(SIGN_IN_FORM).await;
     browser.clear_console_errors().await;
     browser.open(&fixture.console.url(url)).await;
-    browser.find(SIGN_IN_PAGE).await;
+    browser.find(SIGN_IN_FORM).await;
     browser.clear_console_errors().await;
     browser.close().await;
 }
@@ -76,7 +76,7 @@ pub(crate) async fn ended_session_returns_after_sign_in() {
     // Signed out in another window.
     let logout = fixture.console.url("/api/v1/logout");
     browser.script(&format!("fetch('{logout}', {{method: 'POST', headers: {{'x-zooscope': '1'}}}})")).await;
-    browser.find(SIGN_IN_PAGE).await;
+    browser.find(SIGN_IN_FORM).await;
     sign_in(&browser, "ann").await;
     wait_until_live(&browser).await;
     assert_eq!(browser.location().await, "/c/test/tree?path=/zookeeper");
@@ -216,7 +216,7 @@ async fn user_ends_own_sessions_elsewhere() {
     check_appearance(&first, "sign-ins").await;
 
     first.click_selector(&format!("{rows}[data-current=false] [data-testid=end-session]")).await;
-    second.find(SIGN_IN_PAGE).await;
+    second.find(SIGN_IN_FORM).await;
     second.clear_console_errors().await;
     first.wait_for_count(rows, 1).await;
     assert_eq!(first.count("[data-testid=end-other-sessions]").await, 0, "there are no other sessions");
@@ -228,7 +228,7 @@ async fn user_ends_own_sessions_elsewhere() {
     first.click("person").await;
     first.click("sign-ins-button").await;
     first.click("end-other-sessions").await;
-    second.find(SIGN_IN_PAGE).await;
+    second.find(SIGN_IN_FORM).await;
     second.clear_console_errors().await;
     second.close().await;
     wait_until_live(&first).await;
