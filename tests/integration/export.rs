@@ -5,7 +5,7 @@ use std::io::Read as _;
 use flate2::read::GzDecoder;
 use harness::user::hex_sha256;
 use harness::zookeeper::{EPHEMERAL, create_sequential};
-use harness::{ApiClient, Fixture, TIMEOUT, encode_query, eventually, zookeeper};
+use harness::{ApiClient, Fixture, encode_query, zookeeper};
 use reqwest::header::{CONTENT_DISPOSITION, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
@@ -64,11 +64,12 @@ async fn create_app(client: &Client) {
     ] {
         zookeeper::put(client, path, &data).await;
     }
-    client.create("/app/ephemeral", b"", &EPHEMERAL).await.unwrap();
     for _ in 0..3 {
         let path = create_sequential(client, &zookeeper::PERSISTENT_SEQUENTIAL, "/app/empty/n-", b"").await;
         client.delete(&path, None).await.unwrap();
     }
+    // This comes last, so that a mirror with all children of `/app` has the earlier changes, too.
+    client.create("/app/ephemeral", b"", &EPHEMERAL).await.unwrap();
 }
 
 #[tokio::test]
@@ -78,11 +79,6 @@ async fn export_has_exact_data_of_every_znode() {
     create_app(&client).await;
     let console = &fixture.console;
     wait_for_children(console, "/app", 7).await;
-    eventually("the counter is mirrored", TIMEOUT, async || {
-        let stat = fixture.console.node("/app/empty").await.map(|node| node.stat);
-        if stat.is_some_and(|stat| stat.children_created() == 3) { Ok(()) } else { Err(stat) }
-    })
-    .await;
     let lines = export(console, "path=/app").await;
     let header: Value = serde_json::from_str(&lines[0]).unwrap();
     assert_eq!(
