@@ -60,8 +60,11 @@ async fn bulk_skips_changed_items() {
     }
     let all = count_items(&client, &["/bulk/queue", "/bulk/queue-dead-letter"]).await;
     assert_eq!((all.len(), all.values().sum::<usize>()), (188, 188), "every item exists once");
-    let letters = console.wait_for_items("/bulk/queue-dead-letter", 127).await;
-    assert!(letters.iter().all(|item| item.dead_letter_origin.is_some()));
+    eventually("each letter has its origin", TIMEOUT, async || {
+        let letters = console.wait_for_items("/bulk/queue-dead-letter", 127).await;
+        letters.into_iter().find(|letter| letter.dead_letter_origin.is_none()).map_or(Ok(()), Err)
+    })
+    .await;
 
     let replay = bulk_request(BulkAction::Replay {}, "/bulk/queue-dead-letter", None);
     let plan = console.plan_bulk(&replay).await.unwrap();

@@ -80,6 +80,7 @@ async fn deadlock_is_reported_with_its_cycle() {
     assert_eq!(get_deadlocks(&fixture).await, Vec::new(), "a single wait is not a deadlock");
     acquire_in(&fixture, &peer, &bob_a, "/a", 2).await;
     acquire_in(&fixture, &peer, &cleo_a, "/a", 3).await;
+    fixture.console.wait_for_lock("/a", |lock| lock.blocked == 2).await;
     let deadlock = wait_for_confirmed_deadlock(&fixture).await;
     let cycle: BTreeSet<_> = deadlock
         .members

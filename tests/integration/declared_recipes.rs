@@ -2,7 +2,7 @@
 
 use harness::console::run_with_config;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, create_sequential};
-use harness::{Console, Fixture, TIMEOUT};
+use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::api::{AuditPhase, RecipesBody};
@@ -156,9 +156,12 @@ async fn requeue_in_declared_queue_keeps_priority() {
     let created = executed.created.unwrap();
     assert!(created.name().starts_with("p7-job-"), "{created}");
     assert_eq!(client.get_data(created.as_str()).await.unwrap().0, b"one");
-    let after = console.items("/billing/jobs").await;
-    let names: Vec<_> = after.iter().map(|item| item.name.as_str()).collect();
-    assert_eq!(names, ["p3-job-0000000002", "p7-job-0000000001", created.name()]);
+    let expected = ["p3-job-0000000002", "p7-job-0000000001", created.name()];
+    eventually("the item is the last of its priority", TIMEOUT, async || {
+        let names: Vec<_> = console.items("/billing/jobs").await.into_iter().map(|item| item.name).collect();
+        if names == expected { Ok(()) } else { Err(names) }
+    })
+    .await;
 }
 
 #[tokio::test]

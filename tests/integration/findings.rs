@@ -140,8 +140,11 @@ async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) 
     let (_, executed) = console.execute_action(&dead_letter_action(&item)).await;
     let letter = executed.created.expect("the item was moved");
     assert_eq!(letter.parent(), ZnodePath::parse(&format!("{queue}-dead-letter")).ok());
-    let letter = console.wait_for_items(&format!("{queue}-dead-letter"), 1).await.remove(0);
-    let origin = letter.dead_letter_origin.expect("the origin of the item");
+    let origin = eventually("the letter has its origin", TIMEOUT, async || {
+        let letter = console.wait_for_items(&format!("{queue}-dead-letter"), 1).await.remove(0);
+        letter.dead_letter_origin.ok_or(letter.name)
+    })
+    .await;
     let log: AuditAction = console.get_json(&format!("/audit/{}", executed.audit_id)).await;
     let end = log.lines.last().expect("an outcome");
     assert_eq!(end.path, Some(origin.origin.to_string()), "the log has the item's last znode");

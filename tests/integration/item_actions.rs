@@ -173,11 +173,8 @@ async fn item_of_disconnected_consumer_is_returned() {
     owner.create(&claim, b"a consumer", &EPHEMERAL).await.unwrap();
     // The timeout is only known while the client is connected.
     let id = zooscope_protocol::SessionId(owner.session_id().0);
-    eventually("the session timeout is known", TIMEOUT, async || {
-        let detail: Value = console.get_json(&format!("/clusters/test/sessions/at?session={id}")).await;
-        if detail["session"]["timeout_ms"].is_u64() { Ok(()) } else { Err(detail) }
-    })
-    .await;
+    let url = format!("/clusters/test/sessions/at?session={id}");
+    console.wait_for_json(&url, |detail: &Value| detail["session"]["timeout_ms"].is_u64()).await;
     drop(owner);
     let give_back =
         Action::GiveBack(GiveBack { target: Target::from(&item), to: ReturnPosition::Same, force: false });
