@@ -7,7 +7,8 @@ use zooscope_protocol::Action;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, open_as, start_with_users, wait_until_live,
+    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, open_as, short_pause, start_with_users,
+    wait_until_live,
 };
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";
@@ -133,6 +134,10 @@ async fn changed_lock_cannot_be_approved() {
     eve.wait_for_attribute("[data-testid=approval-now]", "data-changed", "true").await;
     eve.wait_until_enabled(APPROVE, false).await;
     eve.screenshot("approvals-changed").await;
+    // The browser logs the refusal of the old plan.
+    ann.find(CHANGED).await;
+    short_pause().await;
+    ann.clear_console_errors().await;
     ann.close().await;
     eve.close().await;
 }

@@ -120,8 +120,8 @@ async fn browser_keeps_no_secrets() {
     browser.find(SIGN_IN_FORM).await;
     assert_no_leak(&browser, &mut events, &mut log, &secrets, "signed out").await;
     assert!(browser.client().get_all_cookies().await.unwrap().is_empty(), "no cookies are left");
-    // The back button shows nothing either.
-    browser.script("history.back()").await;
+    // The back button shows nothing either. The old form is removed, so that only the next page can match.
+    browser.script("document.querySelector('form').remove(); history.back()").await;
     browser.find(SIGN_IN_FORM).await;
     assert_no_leak(&browser, &mut events, &mut log, &secrets, "gone back").await;
     assert_traffic_was_recorded(&events);
