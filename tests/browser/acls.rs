@@ -13,8 +13,8 @@ const NEW_ENTRY: &str = ".acl-entry:nth-child(2)";
 
 #[tokio::test]
 async fn acl_is_replaced_by_keyboard() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/access/config", b"data").await;
     open_screen(&browser, &fixture.console, "tree?path=/access/config").await;
@@ -42,8 +42,8 @@ async fn acl_is_replaced_by_keyboard() {
 
 #[tokio::test]
 async fn acl_is_set_for_a_subtree() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     for path in ["/access-tree/a", "/access-tree/b"] {
         zookeeper::put(&client, path, b"data").await;

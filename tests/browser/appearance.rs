@@ -33,10 +33,10 @@ const FIND_CLIPPED: &str = "
 #[tokio::test]
 async fn every_screen_fits_and_is_accessible() {
     // Not shared with other tests, so that the screenshots are always the same.
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let connect = fixture.zookeeper.connect();
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     for (screen, name) in [
         ("overview", "empty-overview"),
         ("locks", "empty-locks"),

@@ -17,11 +17,11 @@ const CARD: &str = "[data-testid=approval]";
 const APPROVE: &str = "[data-testid=approval] [data-testid=approval-approve]";
 
 /// Opens the lock as `ann`, and the approvals as another user.
-async fn open_two_browsers(console: &Console, approver: &str) -> Option<(Browser, Browser)> {
-    let (ann, other) = (Browser::start().await?, Browser::start().await?);
+async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Browser) {
+    let (ann, other) = (Browser::start().await, Browser::start().await);
     open_as(&ann, console, "ann", "lock?path=/two/lock").await;
     open_as(&other, console, approver, "approvals").await;
-    Some((ann, other))
+    (ann, other)
 }
 
 /// Requests approval to release the lock on the page, and returns the request's id.
@@ -38,11 +38,11 @@ async fn request_approval(browser: &Browser, reason: &str) -> String {
 
 #[tokio::test]
 async fn approved_release_is_executed_by_requester() {
-    let Some(fixture) = start_with_users(RULES).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(RULES).await;
+    let kazoo = fixture.kazoo().await;
     let observer = fixture.client().await;
     let sessions = kazoo.queue_for_lock(&observer, "/two/lock", &["one", "two"]).await;
-    let Some((ann, eve)) = open_two_browsers(&fixture.console, "eve").await else { return };
+    let (ann, eve) = open_two_browsers(&fixture.console, "eve").await;
     eve.wait_for_text("main", "No pending approvals").await;
 
     let id = request_approval(&ann, "stuck since the deployment").await;
@@ -77,10 +77,10 @@ async fn approved_release_is_executed_by_requester() {
 
 #[tokio::test]
 async fn rejection_shows_person_and_reason() {
-    let Some(fixture) = start_with_users(RULES).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(RULES).await;
+    let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("one", "/two/lock").await;
-    let Some((ann, bob)) = open_two_browsers(&fixture.console, "bob").await else { return };
+    let (ann, bob) = open_two_browsers(&fixture.console, "bob").await;
     let id = request_approval(&ann, "I am in a hurry").await;
     bob.wait_for_attribute(CARD, "data-id", &id).await;
     assert!(!bob.is_enabled("[data-testid=approval-reject]").await, "a rejection needs a reason");
@@ -121,11 +121,11 @@ async fn rejection_shows_person_and_reason() {
 
 #[tokio::test]
 async fn changed_lock_cannot_be_approved() {
-    let Some(fixture) = start_with_users(RULES).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(RULES).await;
+    let kazoo = fixture.kazoo().await;
     let observer = fixture.client().await;
     kazoo.queue_for_lock(&observer, "/two/lock", &["one", "two"]).await;
-    let Some((ann, eve)) = open_two_browsers(&fixture.console, "eve").await else { return };
+    let (ann, eve) = open_two_browsers(&fixture.console, "eve").await;
     let id = request_approval(&ann, "stuck since the deployment").await;
     eve.wait_for_attribute(CARD, "data-id", &id).await;
     eve.wait_until_enabled(APPROVE, true).await;
@@ -144,8 +144,8 @@ async fn changed_lock_cannot_be_approved() {
 
 #[tokio::test]
 async fn request_about_a_znode_links_to_the_tree() {
-    let Some(fixture) = start_with_users(RULES).await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users(RULES).await;
+    let browser = Browser::start().await;
     zookeeper::put(&fixture.client().await, "/two/config", b"old value").await;
     let bob = fixture.console.sign_in("bob").await;
     let plan = bob.wait_for_plan(&Action::Delete(bob.wait_for_target("/two/config").await)).await;

@@ -41,8 +41,8 @@ async fn release(
 
 #[tokio::test]
 async fn audit_entries_are_filtered_opened_and_exported() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
     open_screen(&browser, console, "audit").await;

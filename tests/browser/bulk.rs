@@ -16,9 +16,9 @@ const PROGRESS: &str = "[data-testid=bulk-progress]";
 
 #[tokio::test]
 async fn marked_items_are_dead_lettered_and_replayed() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     kazoo.connect_client("producer").await;
     kazoo.create("producer", "mail", "LockingQueue", QUEUE, json!({})).await;
@@ -88,8 +88,8 @@ async fn marked_items_are_dead_lettered_and_replayed() {
 #[tokio::test]
 async fn running_bulk_is_shown_after_page_reload() {
     // Not shared, because the failpoint and the toast would affect other tests.
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
     let (console, queue) = (&fixture.console, "/bulk/long");
     zookeeper::create_children(&fixture.client().await, queue, "entry-100-0000", 200, b"a letter").await;
     console.wait_for_items(queue, 200).await;

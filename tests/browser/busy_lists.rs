@@ -60,8 +60,8 @@ fn expected_highlights(change_times: &[f64]) -> usize {
 
 #[tokio::test]
 async fn only_change_after_pause_is_highlighted() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     let put = async || {
         create_sequential(&client, &PERSISTENT_SEQUENTIAL, "/calm/queue/entry-100-", b"an item").await
@@ -103,8 +103,8 @@ async fn only_change_after_pause_is_highlighted() {
 
 #[tokio::test]
 async fn busy_list_is_reordered_once_a_second() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     for lock in 0..LOCKS {
         zookeeper::put(&client, &lock_path(lock), b"").await;

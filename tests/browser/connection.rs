@@ -13,10 +13,10 @@ const LOCK: &str = "/connection/lock";
 
 #[tokio::test]
 async fn lost_connection_is_shown_and_recovers() {
-    let Some(fixture) = FIXTURE.get().await else { return };
+    let fixture = FIXTURE.get().await;
     let connect = fixture.zookeeper.connect();
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let proxy = Proxy::start(&connect).await;
     let mut console = Console::start(&proxy.connect()).await;

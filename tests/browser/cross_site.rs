@@ -79,10 +79,10 @@ const SAME_ORIGIN_REQUESTS: &str = "
 
 #[tokio::test]
 async fn dns_rebinding_is_refused() {
-    let Some(fixture) = FIXTURE.get().await else { return };
+    let fixture = FIXTURE.get().await;
     let names = ["evil.test", "127.0.0.1.evil.test", "localhost.evil.test"];
     let options = BrowserOptions { local_hostnames: &names, ..BrowserOptions::default() };
-    let Some(browser) = Browser::start_with(options).await else { return };
+    let browser = Browser::start_with(options).await;
     let port = fixture.console.address().rsplit_once(':').unwrap().1;
     for name in names {
         for path in ["/", "/c/test/locks", "/login", "/api/v1/clusters", "/healthz", "/metrics", "/nowhere"] {
@@ -106,12 +106,12 @@ async fn dns_rebinding_is_refused() {
 #[tokio::test]
 async fn malicious_page_cannot_use_operator_session() {
     let hosts = "allowed_hosts = ['console.example.test']\n";
-    let Some(fixture) = Fixture::start_with_users(hosts, "", "").await else { return };
+    let fixture = Fixture::start_with_users(hosts, "", "").await;
     let console = &fixture.console;
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let kazoo = fixture.kazoo().await;
     let names = ["*.example.test", "evil.test"];
     let options = BrowserOptions { local_hostnames: &names, record_network: true };
-    let Some(browser) = Browser::start_with(options).await else { return };
+    let browser = Browser::start_with(options).await;
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/app/locks/billing").await;
     let holder = zookeeper::wait_for_children(&observer, "/app/locks/billing", 1).await.remove(0);

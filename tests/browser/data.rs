@@ -38,8 +38,8 @@ fn gzip_bomb() -> Vec<u8> {
 async fn data_is_decoded_and_loaded_in_parts() {
     // ZooKeeper's default limit is 1 MB.
     let java = vec!["-Djute.maxbuffer=11000000".to_owned()];
-    let Some(fixture) = Fixture::start_with(Options { java, ..options() }, "").await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start_with(Options { java, ..options() }, "").await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     let nested = "[".repeat(1_000_000) + &"]".repeat(1_000_000);
     let long = "line\n".repeat(100_000) + "the end";
@@ -87,8 +87,8 @@ async fn data_is_decoded_and_loaded_in_parts() {
 
 #[tokio::test]
 pub(crate) async fn export_dialog_offers_download_and_command() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     for path in ["/app/a", "/app/b"] {
         zookeeper::put(&client, path, b"data").await;

@@ -28,8 +28,8 @@ pub(crate) async fn wait_for_data(client: &Client, path: &str, expected: impl As
 #[tokio::test]
 async fn changes_of_two_users_are_merged() {
     const PATH: &str = "/conflict/billing";
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     let json = |batch: u32, retries: u32, timeout: u32| {
         format!(
@@ -64,8 +64,8 @@ async fn changes_of_two_users_are_merged() {
 
 #[tokio::test]
 async fn unsaved_text_is_not_lost() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     for name in ["one", "two"] {
         zookeeper::put(&client, &format!("/unsaved/{name}"), b"a").await;
@@ -90,8 +90,8 @@ async fn unsaved_text_is_not_lost() {
 #[tokio::test]
 async fn character_set_does_not_damage_edited_bytes() {
     const PATH: &str = "/editor/chinese";
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, PATH, b"\xd6\xd0").await;
     fixture.console.wait_for_znode(PATH).await;

@@ -12,8 +12,8 @@ const NEW_EVENTS: &str = "[data-testid=new-events]";
 
 #[tokio::test]
 async fn events_are_filtered_and_paused() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/events/a", b"").await;
     open_screen(&browser, &fixture.console, "events?q=path:/events/**").await;
@@ -60,8 +60,8 @@ async fn events_are_filtered_and_paused() {
 async fn change_event_opens_its_diff() {
     const PATH: &str = "/changes/limits";
     const CHANGE: &str = "[data-testid=earlier-values] details[open]";
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, PATH, b"max=1\nmin=0\n").await;
     fixture.console.wait_for_version(PATH, 0).await;

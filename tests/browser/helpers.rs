@@ -159,7 +159,7 @@ pub(crate) async fn close_plan_by_keyboard(browser: &Browser) {
 pub(crate) const SIGN_IN_FORM: &str = "[data-testid=sign-in] form";
 
 /// Like [`Fixture::start_with_users`], for a production cluster.
-pub(crate) async fn start_with_users(config: &str) -> Option<Fixture> {
+pub(crate) async fn start_with_users(config: &str) -> Fixture {
     Fixture::start_with_users("", config, "environment = 'prod-eu'\nproduction = true\n").await
 }
 

@@ -17,13 +17,13 @@ use crate::helpers::{CONNECTION_STATE, open_screen, row_selector, wait_for_focus
 const LOCK: &str = "/app/billing";
 
 /// ann holds the lock, and bob waits for it.
-async fn start() -> Option<(Fixture, Peer, Browser)> {
+async fn start() -> (Fixture, Peer, Browser) {
     let thresholds = "[thresholds]\nwaiting_s = [1, 2, 3]\n";
-    let fixture = Fixture::start_with(options(), thresholds).await?;
-    let kazoo = fixture.kazoo().await?;
-    let browser = Browser::start().await?;
+    let fixture = Fixture::start_with(options(), thresholds).await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     kazoo.queue_for_lock(&fixture.client().await, LOCK, &["ann", "bob"]).await;
-    Some((fixture, kazoo, browser))
+    (fixture, kazoo, browser)
 }
 
 /// Returns a moment at which ann held the lock and bob waited.
@@ -38,7 +38,7 @@ async fn hand_over(kazoo: &Peer, browser: &Browser) -> Timestamp {
 
 #[tokio::test]
 async fn past_is_viewed_by_keyboard() {
-    let Some((fixture, kazoo, browser)) = start().await else { return };
+    let (fixture, kazoo, browser) = start().await;
     let moment = hand_over(&kazoo, &browser).await;
 
     browser.open(&fixture.console.url(&format!("/c/{CLUSTER}/locks?at={moment}"))).await;
@@ -76,7 +76,7 @@ async fn past_is_viewed_by_keyboard() {
 
 #[tokio::test]
 async fn timeline_and_map_show_who_blocked() {
-    let Some((fixture, kazoo, browser)) = start().await else { return };
+    let (fixture, kazoo, browser) = start().await;
     let moment = hand_over(&kazoo, &browser).await;
     // Waits are saved every ten seconds.
     let (from, to) = (Timestamp(moment.0 - 60_000), Timestamp(moment.0 + 60_000));
@@ -125,7 +125,7 @@ async fn timeline_and_map_show_who_blocked() {
 
 #[tokio::test]
 async fn long_wait_is_an_incident() {
-    let Some((fixture, _kazoo, browser)) = start().await else { return };
+    let (fixture, _kazoo, browser) = start().await;
     // It opens ten seconds after the wait has become a problem.
     eventually("an incident opens", TIMEOUT * 2, async || {
         let page: IncidentPage = fixture.console.get_json(&format!("/clusters/{CLUSTER}/incidents")).await;

@@ -15,9 +15,9 @@ const QUEUE: &str = "/items/mail";
 
 #[tokio::test]
 async fn item_is_added_moved_deleted_and_restored() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     kazoo.create_client("sender", "Queue", QUEUE, json!({})).await;
     for data in ["first", "second"] {
@@ -78,9 +78,9 @@ const ENTRIES: &str = "/requeue/mail/entries";
 
 #[tokio::test]
 async fn item_is_requeued_unless_taken() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let consumer = kazoo.connect_client("consumer").await;
     kazoo.create("consumer", "mail", "LockingQueue", LOCKING_QUEUE, json!({})).await;

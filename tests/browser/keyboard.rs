@@ -17,9 +17,9 @@ const HELP: &str = "[data-testid=keys-sheet]";
 
 #[tokio::test]
 async fn lock_is_released_by_keyboard() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let session = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await.remove(0);
     open_screen(&browser, &fixture.console, "overview").await;
@@ -113,8 +113,8 @@ async fn find_lock(browser: &Browser) {
 
 #[tokio::test]
 async fn znode_is_found_edited_and_restored_by_keyboard() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     for width in SCREEN_WIDTHS {
         let name = format!("typed{width}");
@@ -174,8 +174,8 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
 
 #[tokio::test]
 async fn single_key_never_deletes_a_znode() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     zookeeper::put(&fixture.client().await, "/single-key/config", b"").await;
     fixture.console.wait_for_znode("/single-key/config").await;
     open_screen(&browser, &fixture.console, "tree?path=/single-key/config").await;

@@ -35,8 +35,8 @@ async fn deliver_response(browser: &Browser) {
 #[tokio::test]
 async fn old_data_does_not_replace_new_data() {
     const PANEL: &str = "[data-testid=node-panel]";
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     let write = async |data: &str| _ = client.set_data("/late", data.as_bytes(), None).await.unwrap();
     zookeeper::put(&client, "/late", b"first value").await;
@@ -57,8 +57,8 @@ async fn old_data_does_not_replace_new_data() {
 
 #[tokio::test]
 async fn recipe_is_removed_after_leaving_the_page() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users("").await;
+    let browser = Browser::start().await;
     let recipe = json!({"name": "ours", "path": "/ours", "kind": "mutex", "members": ".*"});
     fixture.console.sign_in("bob").await.post("/recipes", &recipe).await;
     open_as(&browser, &fixture.console, "bob", "recipes").await;
@@ -73,9 +73,9 @@ async fn recipe_is_removed_after_leaving_the_page() {
 #[tokio::test]
 async fn cancelled_release_ignores_a_late_step_up() {
     let rules = "[[policy]]\npath = '/**'\nrequire = { step_up = '10s' }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users(rules).await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     kazoo.hold_lock("worker", "/lock").await;
     open_as(&browser, &fixture.console, "ann", "lock?path=/lock").await;
     let sign_in_is_old = tokio::time::sleep(Duration::from_secs(11));
@@ -97,8 +97,8 @@ async fn cancelled_release_ignores_a_late_step_up() {
 #[tokio::test]
 async fn older_audit_entries_load_after_a_filter_change() {
     const SCROLL_TO_END: &str = "document.querySelector('.t-audit').scrollTop = 1e6";
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
     // A page has 200 entries.
     for _ in 0..210 {
         assert_eq!(fixture.console.delete("/recipes/none").await.status, 404);

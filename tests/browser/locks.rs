@@ -15,9 +15,9 @@ const NEW_WAITERS: usize = 24;
 
 #[tokio::test]
 async fn lock_list_is_live_filtered_and_sorted() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     for name in ["ann", "bob", "cid"] {
         kazoo.connect_client(name).await;
@@ -70,9 +70,9 @@ async fn lock_list_is_live_filtered_and_sorted() {
 async fn lock_with_many_holders_can_show_them_all() {
     const HOLDERS: &str = "[data-testid=chain] .member-row:not(.more)";
     const MORE: &str = "[data-testid=chain] .more button";
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     for number in 0..11 {
         let name = format!("reader-{number}");
         kazoo.create_client(&name, "ReadLock", "/many/readers", json!({})).await;

@@ -12,9 +12,9 @@ const DEADLOCK: &str = "[data-testid=deadlock]";
 #[tokio::test]
 async fn overview_shows_problems_first() {
     // Not shared, because the overview shows the whole cluster.
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     open_screen(&browser, &fixture.console, "overview").await;
     browser.wait_for_text(SUMMARY, "No problems found").await;

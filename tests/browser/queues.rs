@@ -15,9 +15,9 @@ const NEW_ITEMS: usize = 24;
 
 #[tokio::test]
 async fn queue_list_is_live_filtered_and_sorted() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     for (queue, items) in [(OLD, 1), (DEEP, 3)] {
         kazoo.create_client(queue, "Queue", queue, json!({})).await;

@@ -14,8 +14,8 @@ const SAVE_BUTTON: &str = "[data-testid=recipe-keep]";
 
 #[tokio::test]
 async fn recipe_is_tried_saved_changed_and_removed() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let zookeeper = zookeeper::start(options()).await;
+    let browser = Browser::start().await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     for path in ["/app/orders/a", "/app/orders/b", "/app/locks", "/kafka/brokers/ids"] {
         zookeeper::put(&client, path, b"").await;

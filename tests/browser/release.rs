@@ -19,10 +19,10 @@ const MISSING: &str = "[data-testid=plan-missing]";
 
 #[tokio::test]
 async fn released_lock_passes_to_next_waiter() {
-    let Some(fixture) = FIXTURE.get().await else { return };
+    let fixture = FIXTURE.get().await;
     let connect = fixture.zookeeper.connect();
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let sessions = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob", "cid"]).await;
 

@@ -20,17 +20,17 @@ const RELEASE: &str = "[data-testid=rung][data-deed=release]";
 const GONE: &str = "[data-testid=plan-gone]";
 
 /// A server with an AdminServer, which reports watches.
-async fn fixture() -> Option<&'static Fixture> {
-    static FIXTURE: OnceCell<Option<Fixture>> = OnceCell::const_new();
+async fn fixture() -> &'static Fixture {
+    static FIXTURE: OnceCell<Fixture> = OnceCell::const_new();
     let options = || zookeeper::Options { admin_server: true, ..zookeeper::options() };
-    FIXTURE.get_or_init(async || Fixture::start_with(options(), "").await).await.as_ref()
+    FIXTURE.get_or_init(async || Fixture::start_with(options(), "").await).await
 }
 
 #[tokio::test]
 async fn revocable_holder_releases_on_request() {
-    let Some(fixture) = fixture().await else { return };
-    let Some(curator) = fixture.curator().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = fixture().await;
+    let curator = fixture.curator().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let lock = "/remedies/listens";
     let mut sessions = Vec::new();
@@ -86,9 +86,9 @@ async fn revocable_holder_releases_on_request() {
 
 #[tokio::test]
 async fn evict_releases_all_but_excluded_locks() {
-    let Some(fixture) = fixture().await else { return };
-    let Some(curator) = fixture.curator().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = fixture().await;
+    let curator = fixture.curator().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let session = curator.connect_client("holder").await;
     let paths = ["/remedies/one", "/remedies/two", "/remedies/odd"];
@@ -137,9 +137,9 @@ async fn evict_releases_all_but_excluded_locks() {
 
 #[tokio::test]
 async fn stuck_lock_is_cured_from_its_finding() {
-    let Some(fixture) = fixture().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = fixture().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let lock = "/remedies/readers";
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
     let reader = fixture.client().await;

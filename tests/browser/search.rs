@@ -13,8 +13,8 @@ const ERROR: &str = "[data-testid=search-error]";
 
 #[tokio::test]
 pub(crate) async fn znode_is_found_by_keyboard_and_link() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/config/billing", b"{\"endpoint\": \"billing:8443\", \"max_batch\": 500}").await;
     zookeeper::put(&client, "/config/importer", b"{\"max_batch\": 50}").await;

@@ -67,10 +67,10 @@ async fn session_id(browser: &Browser) -> Secret {
 #[tokio::test]
 async fn browser_keeps_no_secrets() {
     let rules = "[[policy]]\npath = '/pay/**'\nrequire = { step_up = '10s' }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(rules).await;
+    let kazoo = fixture.kazoo().await;
     let options = BrowserOptions { record_network: true, ..BrowserOptions::default() };
-    let Some(browser) = Browser::start_with(options).await else { return };
+    let browser = Browser::start_with(options).await;
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/pay/lock").await;
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
@@ -148,7 +148,7 @@ fn assert_traffic_was_recorded(events: &[Value]) {
 #[tokio::test]
 async fn oidc_sign_in_leaves_no_code_in_browser() {
     let options = BrowserOptions { record_network: true, ..BrowserOptions::default() };
-    let Some(browser) = Browser::start_with(options).await else { return };
+    let browser = Browser::start_with(options).await;
     let idp = IdentityProvider::start().await;
     let folder = tempfile::tempdir().unwrap();
     let toml = idp.console_config(folder.path()) + "roles = { admin = ['zk'] }\n";

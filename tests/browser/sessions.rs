@@ -14,9 +14,9 @@ const OTHER: &str = "/sessions/other";
 
 #[tokio::test]
 async fn session_is_found_opened_and_updated() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let session = kazoo.connect_client("sessions-ann").await;
     kazoo.connect_client("sessions-bob").await;

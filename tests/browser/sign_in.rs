@@ -17,8 +17,8 @@ const FROZEN: &str = "[data-testid=frozen]";
 
 #[tokio::test]
 pub(crate) async fn sign_in_returns_to_requested_url() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users("").await;
+    let browser = Browser::start().await;
     let url = "/c/test/locks?q=b%C3%BCro%20%26%20co&sort=held";
     browser.open(&fixture.console.url(url)).await;
     browser.find_id("sign-in-user").await;
@@ -70,8 +70,8 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
 
 #[tokio::test]
 pub(crate) async fn ended_session_returns_after_sign_in() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users("").await;
+    let browser = Browser::start().await;
     open_as(&browser, &fixture.console, "ann", "tree?path=/zookeeper").await;
     // Signed out in another window.
     let logout = fixture.console.url("/api/v1/logout");
@@ -85,9 +85,9 @@ pub(crate) async fn ended_session_returns_after_sign_in() {
 
 #[tokio::test]
 async fn viewer_buttons_explain_missing_permission() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users("").await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     kazoo.hold_lock("w", "/app/locks/billing").await;
     open_as(&browser, &fixture.console, "vic", "locks").await;
     let lock = row_selector("lock", "/app/locks/billing");
@@ -114,9 +114,9 @@ async fn viewer_buttons_explain_missing_permission() {
 
 #[tokio::test]
 async fn freeze_disables_actions_for_all_users() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let (Some(ann), Some(bob)) = (Browser::start().await, Browser::start().await) else { return };
+    let fixture = start_with_users("").await;
+    let kazoo = fixture.kazoo().await;
+    let (ann, bob) = (Browser::start().await, Browser::start().await);
     kazoo.hold_lock("w", "/app/locks/billing").await;
     for (browser, name) in [(&ann, "ann"), (&bob, "bob")] {
         open_as(browser, &fixture.console, name, "lock?path=/app/locks/billing").await;
@@ -152,9 +152,9 @@ async fn freeze_disables_actions_for_all_users() {
 #[tokio::test]
 pub(crate) async fn plan_asks_for_ticket_and_password() {
     let rules = "[[policy]]\npath = '/pay/**'\nrequire = { ticket = 'INC-*', step_up = '10s' }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users(rules).await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     kazoo.hold_lock("w", "/pay/lock").await;
     open_as(&browser, &fixture.console, "ann", "lock?path=/pay/lock").await;
@@ -194,8 +194,8 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
 
 #[tokio::test]
 async fn user_ends_own_sessions_elsewhere() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let (Some(first), Some(second)) = (Browser::start().await, Browser::start().await) else { return };
+    let fixture = start_with_users("").await;
+    let (first, second) = (Browser::start().await, Browser::start().await);
     for browser in [&first, &second] {
         open_as(browser, &fixture.console, "ann", "locks").await;
     }

@@ -27,8 +27,8 @@ const DELAY_REQUESTS: &str = r"
 
 #[tokio::test]
 async fn tree_shows_large_directory_and_html_as_text() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let zookeeper = zookeeper::start(options()).await;
+    let browser = Browser::start().await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     zookeeper::create_children(&client, "/big", "n", CHILDREN, b"").await;
     zookeeper::put(&client, "/tree/one/two", b"{\"is\": \"JSON\"}").await;
@@ -133,8 +133,8 @@ async fn check_large_directory(browser: &Browser) {
 
 #[tokio::test]
 async fn link_reveals_and_focuses_znode_in_large_directory() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/wide", "n", 20_000, b"").await;
     fixture.console.wait_for_znode("/wide/n019999").await;
@@ -159,8 +159,8 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
 
 #[tokio::test]
 async fn linked_znode_keeps_focus_on_slow_connection() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/far", "n", 2_000, b"").await;
     zookeeper::put(&client, "/far/n001000/child", b"").await;
@@ -193,8 +193,8 @@ async fn linked_znode_keeps_focus_on_slow_connection() {
 
 #[tokio::test]
 async fn children_are_sorted_filtered_and_shown_with_values() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     for (name, data) in
         [("billing", "{\"max\": 500}"), ("importer", "a longer value than the others"), ("mail/x", "")]
@@ -231,8 +231,8 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
 
 #[tokio::test]
 async fn data_of_a_parent_is_shown_beside_its_children() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/parent", b"its own data").await;
     zookeeper::put(&client, "/parent/child", b"").await;

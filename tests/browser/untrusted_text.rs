@@ -108,8 +108,8 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
 
 #[tokio::test]
 async fn untrusted_text_is_harmless_on_every_screen() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users("").await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     let names = create_untrusted_znodes(&client).await;
     assert!(names.len() > 120, "{} usable as names", names.len());
@@ -226,8 +226,8 @@ async fn check_prototype_names(browser: &Browser) {
 
 #[tokio::test]
 async fn page_and_server_escape_the_same_characters() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     open_screen(&browser, &fixture.console, "overview").await;
     let script = "
         const found = [];
@@ -260,8 +260,8 @@ async fn page_and_server_escape_the_same_characters() {
 
 #[tokio::test]
 async fn injected_script_does_not_run() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     browser.record_csp_violations().await;
     open_screen(&browser, &fixture.console, "overview").await;
     assert_harmless(&browser, "the overview").await;
@@ -324,9 +324,9 @@ async fn injected_script_does_not_run() {
 
 #[tokio::test]
 async fn lookalike_name_does_not_confirm_plan() {
-    let Some(fixture) = start_with_users("").await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = start_with_users("").await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     // Without escaping it would look like `payments`.
     let (queue, name) = ("/spoof/pay\u{202e}stnem\u{202c}", "pay\\u{202e}stnem\\u{202c}");
     kazoo.create_client("q", "Queue", queue, json!({})).await;

@@ -26,9 +26,9 @@ const SCREEN_STATE: &str = "
 
 #[tokio::test]
 async fn url_restores_its_screen() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let session = kazoo.connect_client("ann").await;
     for lock in ["/addresses/a b", "/addresses/ü&=?#"] {

@@ -15,9 +15,9 @@ const ROWS: &str = "[data-testid=wait-row][data-path='/waits/lock']";
 
 #[tokio::test]
 async fn waits_match_api_and_open_sessions() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let observer = fixture.client().await;
     let sessions = kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob", "cid"]).await;
     let expected: BTreeSet<(String, String)> = eventually("two clients wait", TIMEOUT, async || {
@@ -73,9 +73,9 @@ async fn waits_match_api_and_open_sessions() {
 /// A panic fails `Browser::close`.
 #[tokio::test]
 async fn graph_can_close_during_a_drag_or_a_frame() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
     let sessions = kazoo.queue_for_lock(&fixture.client().await, "/waits/dragged", &["ann", "bob"]).await;
     open_screen(&browser, &fixture.console, "waits").await;
     let node = format!("[data-testid=wait-node][data-session='{}']", sessions[0]);

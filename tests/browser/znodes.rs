@@ -17,8 +17,8 @@ const MENU_BUTTON: &str = "[aria-label=Znode] [data-testid=znode-menu-button]";
 
 #[tokio::test]
 async fn znode_is_created_deleted_and_restored_by_keyboard() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/znodes/existing", b"").await;
     fixture.console.wait_for_znode("/znodes/existing").await;
@@ -55,8 +55,8 @@ async fn znode_is_created_deleted_and_restored_by_keyboard() {
 
 #[tokio::test]
 async fn znode_is_created_in_each_width() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/widths/existing", b"value").await;
     fixture.console.wait_for_znode("/widths/existing").await;
@@ -83,8 +83,8 @@ async fn znode_is_created_in_each_width() {
 
 #[tokio::test]
 async fn refused_deletion_keeps_the_row() {
-    let Some(fixture) = FIXTURE.get().await else { return };
-    let Some(browser) = Browser::start().await else { return };
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
     let client = fixture.client().await;
     // The children cannot be deleted.
     let acl = [Acl::new(Permission::READ | Permission::CREATE, AuthId::anyone())];

@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::requirements::{is_root, or_skip};
+use crate::requirements::{is_root, require};
 use driver::Driver;
 pub use performance::{Frames, Stopwatch};
 
@@ -48,13 +48,12 @@ pub struct ConsoleLine {
 }
 
 impl Browser {
-    /// Returns `None` and reports a skipped test if Chromium is not installed.
-    pub async fn start() -> Option<Self> {
+    pub async fn start() -> Self {
         Self::start_with(BrowserOptions::default()).await
     }
 
-    pub async fn start_with(options: BrowserOptions<'_>) -> Option<Self> {
-        let driver = or_skip(Driver::start().await)?;
+    pub async fn start_with(options: BrowserOptions<'_>) -> Self {
+        let driver = require(Driver::start().await);
         let mut arguments = vec![
             "--headless=new".to_owned(),
             "--disable-gpu".to_owned(),
@@ -87,7 +86,7 @@ impl Browser {
         let client =
             client.unwrap_or_else(|error| panic!("cannot start Chromium: {error}; {}", driver.log()));
         let session = client.session_id().await.ok().flatten().expect("a chromedriver session");
-        Some(Self { client, session, driver, console_errors: Mutex::default() })
+        Self { client, session, driver, console_errors: Mutex::default() }
     }
 
     /// The fantoccini client, for everything else.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use zooscope_demo::child::Child;
 
+use crate::requirements::{python_packages, zookeeper_home};
 use crate::reverse_proxy::{base_path, start_plain_nginx};
 use crate::service::Service;
 use crate::{ApiClient, HTTP, TIMEOUT, eventually};
@@ -59,7 +60,12 @@ impl Console {
 
     /// Starts `zooscope demo`, whose cluster is named `demo`.
     pub async fn start_demo() -> Self {
-        Self::start_with_client(vec!["demo".to_owned()], "", HTTP.clone()).await
+        let command = |_: &Path| {
+            let mut command = crate::command(process::binary());
+            command.env("ZOOKEEPER_HOME", zookeeper_home()).env("PYTHONPATH", python_packages());
+            command
+        };
+        Self::launch(vec!["demo".to_owned()], "", HTTP.clone(), command).await
     }
 
     /// `http` may, for example, trust the console's certificate.

@@ -21,31 +21,31 @@ pub struct Fixture {
 pub struct SharedFixture(OnceCell<Fixture>);
 
 impl Fixture {
-    /// Waits until the mirror is live. Returns `None` and reports a skipped test if ZooKeeper is not installed.
-    pub async fn start() -> Option<Self> {
+    /// Waits until the mirror is live.
+    pub async fn start() -> Self {
         Self::start_with(options(), "").await
     }
 
     /// `config` is added to the console's configuration.
-    pub async fn start_with(options: Options, config: &str) -> Option<Self> {
-        let zookeeper = zookeeper::start(options).await?;
+    pub async fn start_with(options: Options, config: &str) -> Self {
+        let zookeeper = zookeeper::start(options).await;
         let console = Console::start_with_config(&zookeeper.connect(), config).await;
         console.wait_until_live(TIMEOUT).await;
-        Some(Self { console, zookeeper })
+        Self { console, zookeeper }
     }
 
     /// The console connects through the proxy, other clients don't.
-    pub async fn start_behind_proxy(config: &str) -> Option<(Self, Proxy)> {
-        let zookeeper = zookeeper::start(options()).await?;
+    pub async fn start_behind_proxy(config: &str) -> (Self, Proxy) {
+        let zookeeper = zookeeper::start(options()).await;
         let proxy = Proxy::start(&zookeeper.connect()).await;
         let console = Console::start_with_config(&proxy.connect(), config).await;
         console.wait_until_live(TIMEOUT).await;
-        Some((Self { console, zookeeper }, proxy))
+        (Self { console, zookeeper }, proxy)
     }
 
     /// The configuration consists of `top`, the [`USERS`], `tables`, and the cluster's table, which ends with `cluster`.
-    pub async fn start_with_users(top: &str, tables: &str, cluster: &str) -> Option<Self> {
-        let zookeeper = zookeeper::start(options()).await?;
+    pub async fn start_with_users(top: &str, tables: &str, cluster: &str) -> Self {
+        let zookeeper = zookeeper::start(options()).await;
         let users = users_config(&USERS);
         let connect = zookeeper.connect();
         let config = format!(
@@ -53,7 +53,7 @@ impl Fixture {
         );
         let console = Console::start_configured(&config).await;
         console.sign_in("bob").await.wait_until_live(TIMEOUT).await;
-        Some(Self { console, zookeeper })
+        Self { console, zookeeper }
     }
 
     /// A client that does not use the console.
@@ -61,11 +61,11 @@ impl Fixture {
         zookeeper::client(&self.zookeeper.connect()).await
     }
 
-    pub async fn kazoo(&self) -> Option<Peer> {
+    pub async fn kazoo(&self) -> Peer {
         Peer::kazoo(&self.zookeeper.connect()).await
     }
 
-    pub async fn curator(&self) -> Option<Peer> {
+    pub async fn curator(&self) -> Peer {
         Peer::curator(&self.zookeeper.connect()).await
     }
 }
@@ -75,8 +75,8 @@ impl SharedFixture {
         Self(OnceCell::const_new())
     }
 
-    pub async fn get(&self) -> Option<&Fixture> {
-        self.0.get_or_try_init(async || Fixture::start().await.ok_or(())).await.ok()
+    pub async fn get(&self) -> &Fixture {
+        self.0.get_or_init(Fixture::start).await
     }
 }
 

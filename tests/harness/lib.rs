@@ -1,4 +1,4 @@
-//! Shared by the integration tests, the browser tests and the benchmarks. All processes end with the test process.
+//! Shared by all tiers of tests and the benchmarks. All processes end with the test process.
 
 use std::fs::Permissions;
 use std::io::Write as _;
@@ -11,6 +11,7 @@ pub mod alert_receiver;
 pub mod api;
 pub mod browser;
 pub mod console;
+pub mod ensemble;
 pub mod fixture;
 pub mod idp;
 pub mod malicious_site;
@@ -57,6 +58,14 @@ pub fn command(program: impl AsRef<std::ffi::OsStr>) -> std::process::Command {
         command.env_remove(name);
     }
     command
+}
+
+/// Runs a program, prints its output, and fails the test if the program fails.
+#[track_caller]
+pub fn run(command: &mut std::process::Command) {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    println!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{command:?}");
 }
 
 /// Writes a file that only its owner can read.

@@ -34,7 +34,7 @@ use zookeeper_client::Client;
 use zooscope_demo::child::Child;
 
 use crate::TIMEOUT;
-use crate::requirements::{MissingRequirement, find_program, or_skip, package_file};
+use crate::requirements::{MissingRequirement, find_program, package_file, python_packages, require};
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -61,28 +61,26 @@ pub(crate) fn python_command(name: &str) -> Result<Command, MissingRequirement> 
     let python =
         find_program("ZOOSCOPE_PEERS_PYTHON", &["python3", "python"], "install Python 3.9 or newer")?;
     let mut command = Command::new(&python);
-    if let Some(path) = std::env::var_os("ZOOSCOPE_PEERS_PYTHONPATH").filter(|path| !path.is_empty()) {
-        command.env("PYTHONPATH", path);
-    }
+    command.env("PYTHONPATH", python_packages());
     command.args(["-B", "-u"]).arg(package_file(name));
     Ok(command)
 }
 
 impl Peer {
     /// Uses `ZOOSCOPE_PEERS_PYTHON` and `ZOOSCOPE_PEERS_PYTHONPATH`, if they are set.
-    pub async fn kazoo(connect: &str) -> Option<Self> {
+    pub async fn kazoo(connect: &str) -> Self {
         const HINT: &str =
             "`make test` installs it; or `pip install --target DIR kazoo` and ZOOSCOPE_PEERS_PYTHONPATH=DIR";
-        let mut command = or_skip(python_command("peers/kazoo_peer.py"))?;
+        let mut command = require(python_command("peers/kazoo_peer.py"));
         command.arg(connect);
-        or_skip(Self::start("kazoo", command, HINT).await)
+        require(Self::start("kazoo", command, HINT).await)
     }
 
     /// Uses the Java of `JAVA_HOME` or `PATH`, and the libraries of Debian or `ZOOSCOPE_PEERS_CLASSPATH`.
-    pub async fn curator(connect: &str) -> Option<Self> {
-        let mut command = or_skip(curator::peer_command())?;
+    pub async fn curator(connect: &str) -> Self {
+        let mut command = require(curator::peer_command());
         command.arg(connect);
-        or_skip(Self::start("curator", command, curator::INSTALL_HINT).await)
+        require(Self::start("curator", command, curator::INSTALL_HINT).await)
     }
 
     async fn start(library: &'static str, mut command: Command, hint: &str) -> Result<Self, String> {

@@ -1,6 +1,6 @@
 //! A TCP proxy that simulates network failures.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -37,7 +37,12 @@ struct State {
 impl Proxy {
     /// Forwards connections to `HOST:PORT`.
     pub async fn start(target: &str) -> Self {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
+        Self::start_on(Ipv4Addr::LOCALHOST.into(), target).await
+    }
+
+    /// Listens on a free port of another loopback address.
+    pub async fn start_on(host: IpAddr, target: &str) -> Self {
+        let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
         let state = Arc::new(State { target: target.to_owned(), ..State::default() });
         let stop = CancellationToken::new();
@@ -57,6 +62,10 @@ impl Proxy {
 
     pub fn connect(&self) -> String {
         self.address.to_string()
+    }
+
+    pub fn port(&self) -> u16 {
+        self.address.port()
     }
 
     /// Closes all connections and refuses new ones.
@@ -112,6 +121,8 @@ impl State {
         let mut generation = self.generation.subscribe();
         let Ok(outbound) = TcpStream::connect(&self.target).await else { return };
         self.connections.fetch_add(1, Ordering::SeqCst);
+        // Otherwise small messages wait up to 40 ms for an acknowledgement.
+        let _ = (inbound.set_nodelay(true), outbound.set_nodelay(true));
         let (from_client, to_client) = inbound.into_split();
         let (from_target, to_target) = outbound.into_split();
         tokio::select! {

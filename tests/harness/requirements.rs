@@ -1,7 +1,9 @@
-//! Finds the programs and libraries that tests need.
+//! Finds the programs and libraries that tests need. A missing one fails the test.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
+
+const INSTALL_HINT: &str = "the `make` target of this tier installs it, see tests/README.md";
 
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{what} is missing: {hint}")]
@@ -16,17 +18,19 @@ impl MissingRequirement {
     }
 }
 
-/// The value, or `None` and a report that the test was skipped. Panics instead if `CI=true`.
-pub fn or_skip<T>(result: Result<T, impl Display>) -> Option<T> {
-    let reason = match result {
-        Ok(value) => return Some(value),
-        Err(reason) => reason,
-    };
-    let thread = std::thread::current();
-    let test = thread.name().unwrap_or("a test");
-    assert!(std::env::var("CI").as_deref() != Ok("true"), "{test} cannot run: {reason}");
-    crate::print_line(&format!("SKIPPED {test}: {reason}"));
-    None
+/// The value. Fails the test with the error's sentence otherwise.
+#[track_caller]
+pub fn require<T>(result: Result<T, impl Display>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(reason) => panic!("{reason}"),
+    }
+}
+
+/// Fails the test unless a file or folder that `.ci/install` installs exists.
+#[track_caller]
+pub fn require_file(path: &Path) {
+    assert!(path.exists(), "{} is missing: {INSTALL_HINT}", path.display());
 }
 
 /// Finds a program in `PATH`, unless an environment variable names it.
@@ -35,8 +39,8 @@ pub fn find_program(
     names: &[&str],
     hint: &'static str,
 ) -> Result<PathBuf, MissingRequirement> {
-    if let Some(path) = std::env::var_os(variable).filter(|path| !path.is_empty()) {
-        return Ok(PathBuf::from(path));
+    if let Some(path) = path_variable(variable) {
+        return Ok(path);
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
     names
@@ -46,13 +50,34 @@ pub fn find_program(
         .ok_or_else(|| MissingRequirement::new(names.join(" or "), hint))
 }
 
-/// Finds a program that `.ci/install` installs, or reports a skipped test.
-pub fn require_program(name: &str) -> Option<PathBuf> {
+/// Finds a program that `.ci/install` installs, below `target/peers` or on the system.
+#[track_caller]
+pub fn require_program(name: &str) -> PathBuf {
+    let unpacked = ["bin", "debian/usr/bin", "debian/usr/sbin"].map(installed);
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders =
-        std::env::split_paths(&path).chain(["/usr/sbin".into(), package_file("../target/peers/bin")]);
+    let folders = unpacked.into_iter().chain(std::env::split_paths(&path)).chain(["/usr/sbin".into()]);
+
     let found = folders.map(|folder| folder.join(name)).find(|program| program.is_file());
-    or_skip(found.ok_or_else(|| MissingRequirement::new(name, "run `.ci/install test`")))
+    require(found.ok_or_else(|| MissingRequirement::new(name, INSTALL_HINT)))
+}
+
+/// A path in `target/peers`, where `.ci/install` puts downloads. Debian packages are unpacked in its folder `debian`.
+pub fn installed(name: &str) -> PathBuf {
+    package_file("../target/peers").join(name)
+}
+
+/// The folder with kazoo: `ZOOSCOPE_PEERS_PYTHONPATH`, or the one that `.ci/install` fills.
+pub fn python_packages() -> PathBuf {
+    path_variable("ZOOSCOPE_PEERS_PYTHONPATH").unwrap_or_else(|| installed("python"))
+}
+
+/// The server of tests that name no version: `ZOOKEEPER_HOME`, or 3.9.5.
+pub fn zookeeper_home() -> PathBuf {
+    path_variable("ZOOKEEPER_HOME").unwrap_or_else(|| installed("zookeeper/3.9.5"))
+}
+
+fn path_variable(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 pub fn package_file(name: &str) -> PathBuf {

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use crate::requirements::{package_file, require_program};
+use crate::requirements::package_file;
 use crate::service::{Service, unused_port};
 
 thread_local! {
@@ -11,11 +11,9 @@ thread_local! {
 
 /// Runs a test with its consoles behind nginx at `/zooscope/`. The test must not use a shared fixture.
 pub fn behind_nginx(test: fn()) {
-    if require_program("nginx").is_some() {
-        BASE_PATH.set("/zooscope");
-        test();
-        BASE_PATH.set("");
-    }
+    BASE_PATH.set("/zooscope");
+    test();
+    BASE_PATH.set("");
 }
 
 /// Empty, except in [`behind_nginx`].
@@ -30,7 +28,7 @@ pub fn example(name: &str, replacements: &[(&str, String)]) -> String {
     replacements.iter().fold(text, |text, (old, new)| text.replace(old, new))
 }
 
-pub fn start_nginx(server: &str) -> Option<Service> {
+pub fn start_nginx(server: &str) -> Service {
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .map(|kind| format!("{kind}_temp_path .;"))
         .concat();
@@ -48,7 +46,7 @@ pub(crate) async fn start_plain_nginx(console: &str) -> (Service, String) {
         ("443 ssl", format!("127.0.0.1:{port}")),
         ("ssl_certificate", "#".to_owned()),
     ];
-    let nginx = start_nginx(&example("nginx.conf", &replacements)).expect("nginx");
+    let nginx = start_nginx(&example("nginx.conf", &replacements));
     nginx.wait_for_port(port).await;
     (nginx, format!("http://127.0.0.1:{port}{}", base_path()))
 }

@@ -21,12 +21,12 @@ pub struct Service {
 }
 
 impl Service {
-    /// Runs a command line in a new folder with these files. Returns `None` and reports a skipped test if the program is not installed.
-    pub fn start(command_line: &str, files: &[(&str, &str)]) -> Option<Self> {
+    /// Runs a command line in a new folder with these files.
+    pub fn start(command_line: &str, files: &[(&str, &str)]) -> Self {
         let mut words = command_line.split_whitespace();
         let mut command = crate::command(match words.next().expect("a program") {
             "zooscope" => crate::console::binary(),
-            program => require_program(program)?,
+            program => require_program(program),
         });
         let folder = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
@@ -36,7 +36,7 @@ impl Service {
         command.args(words).current_dir(folder.path()).env("HOME", folder.path());
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("a log file")).stderr(log);
         let child = Child::spawn_in(&mut command, folder.path()).expect("the program starts");
-        Some(Self { _child: child, folder })
+        Self { _child: child, folder }
     }
 
     pub fn folder(&self) -> &Path {

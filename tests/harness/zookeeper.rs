@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use futures::future::try_join_all;
 use futures::stream;
 use zookeeper_client::{
     Acls, Client, CreateMode, CreateOptions, Error as ZooKeeperError, MultiReadResult, Stat,
@@ -12,8 +11,7 @@ use zookeeper_client::{
 pub use zooscope_demo::zookeeper::{Error, Options, PrivateZooKeeper};
 
 use crate::TIMEOUT;
-use crate::requirements::or_skip;
-use crate::service::unused_port;
+use crate::requirements::{installed, require, require_file, zookeeper_home};
 
 /// The maximum on the test servers. Clients give up after 2/5 of it without a reply, and a busy machine may take
 /// seconds.
@@ -29,12 +27,25 @@ pub const EPHEMERAL_SEQUENTIAL: CreateOptions<'_> =
 
 /// Uses short ticks, so that sessions expire within seconds.
 pub fn options() -> Options {
-    Options { tick_ms: 500, heap_mib: 256, ..Options::default() }
+    Options { home: Some(zookeeper_home()), tick_ms: 500, heap_mib: 256, ..Options::default() }
 }
 
-/// Returns `None` and reports a skipped test if ZooKeeper is not installed.
-pub async fn start(options: Options) -> Option<PrivateZooKeeper> {
-    or_skip(PrivateZooKeeper::start(options).await)
+/// [`options`] for a version that `.ci/install servers` installs: `3.9.5`, `3.6.3`, `3.4.14`, or `debian` (3.8.0 in
+/// Debian 12). `ZOOKEEPER_HOME` has no effect.
+pub fn version(name: &str) -> Options {
+    Options { home: Some(installed("zookeeper").join(name)), ..options() }
+}
+
+/// Waits until the server serves.
+pub async fn start(options: Options) -> PrivateZooKeeper {
+    if let Some(home) = &options.home {
+        require_file(home);
+        // The servers that `.ci/install` fetches get Jetty only for the tiers that need it.
+        if options.admin_server && home.starts_with(installed("zookeeper")) {
+            require_file(&home.join("lib/jetty9-server.jar"));
+        }
+    }
+    require(PrivateZooKeeper::start(options).await)
 }
 
 pub async fn client(connect: &str) -> Client {
@@ -144,49 +155,4 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
         level = next;
     }
     znodes
-}
-
-/// An ensemble of three servers on 127.0.0.1 to 127.0.0.3.
-#[derive(Debug)]
-pub struct Ensemble {
-    pub servers: Vec<PrivateZooKeeper>,
-}
-
-impl Ensemble {
-    /// Each server has an address of its own, so that all AdminServers can use the same port. Returns `None` and
-    /// reports a skipped test if ZooKeeper or the addresses are missing.
-    pub async fn start(options: Options) -> Option<Self> {
-        or_skip(Self::try_start(&options).await)
-    }
-
-    async fn try_start(options: &Options) -> Result<Self, Error> {
-        let address = |id: u8| std::net::IpAddr::from([127, 0, 0, id]);
-        let admin_port = unused_port();
-        let mut quorum = Vec::new();
-        for id in 1..=3 {
-            let (quorum_port, election_port) = (unused_port(), unused_port());
-            quorum.push(format!("server.{id}={}:{quorum_port}:{election_port}", address(id)));
-        }
-        let start = |id: u8| {
-            let mut extra = options.extra.clone();
-            extra.extend(quorum.iter().cloned());
-            PrivateZooKeeper::start(Options {
-                address: address(id),
-                admin_port: Some(admin_port),
-                my_id: Some(id),
-                extra,
-                ..options.clone()
-            })
-        };
-        Ok(Self { servers: try_join_all((1..=3).map(start)).await? })
-    }
-
-    pub fn connect(&self) -> String {
-        let servers: Vec<_> = self.servers.iter().map(PrivateZooKeeper::connect).collect();
-        servers.join(",")
-    }
-
-    pub fn options() -> Options {
-        Options { heap_mib: 128, ..options() }
-    }
 }

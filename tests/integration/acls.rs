@@ -33,7 +33,7 @@ async fn set_acl(console: &Console, path: &str, acl: &[AclEntry]) -> Action {
 
 #[tokio::test]
 async fn password_gives_access_until_acl_is_restored() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (client, console) = (fixture.client().await, &fixture.console);
     zookeeper::put(&client, "/app/config", b"data").await;
     // The console has no user, so it needs READ and ADMIN for everyone.
@@ -106,7 +106,7 @@ async fn count_user_acls(client: &Client, path: &str) -> usize {
 
 #[tokio::test]
 async fn acls_of_subtree_are_replaced_and_restored() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (client, console) = (fixture.client().await, &fixture.console);
     // The job needs two batches, of 1,000 and 51 znodes.
     zookeeper::create_children(&client, "/app/tree", "node", 1_050, b"data").await;
@@ -170,7 +170,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
 /// There is no commit marker. The version of the ACL shows the outcome.
 #[tokio::test]
 async fn interrupted_change_gets_an_outcome() {
-    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     let acl = [entry("world", "anyone", 31), entry("ip", "10.0.0.7", 1)];
     for (point, outcome, entries) in [("read_again", "refused", 1), ("committed", "done", 2)] {

@@ -17,8 +17,8 @@ async fn wait_for_waiters(console: &Console, path: &str, count: u32) -> Lock {
 
 #[tokio::test]
 async fn stale_or_unconfirmed_plan_is_refused() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for name in ["a", "b"] {
         kazoo.create_client(name, "Lock", "/r/lock", json!({})).await;
@@ -67,8 +67,8 @@ async fn stale_or_unconfirmed_plan_is_refused() {
 
 #[tokio::test]
 async fn repeated_execution_returns_first_outcome() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for name in ["a", "b", "c"] {
         kazoo.create_client(name, "Lock", "/once/lock", json!({})).await;
@@ -98,8 +98,8 @@ async fn repeated_execution_returns_first_outcome() {
 
 #[tokio::test]
 async fn requeued_item_keeps_data_and_moves_to_tail() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     let console = &fixture.console;
     kazoo.connect_client("p").await;
@@ -140,8 +140,8 @@ async fn requeued_item_keeps_data_and_moves_to_tail() {
 
 #[tokio::test]
 async fn item_taken_after_planning_is_not_moved() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     kazoo.create_client("lq", "LockingQueue", "/race/queue", json!({})).await;
     kazoo.put("lq", "only").await;
@@ -162,8 +162,8 @@ async fn item_taken_after_planning_is_not_moved() {
 
 #[tokio::test]
 async fn requeued_curator_item_keeps_framing() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(curator) = fixture.curator().await else { return };
+    let fixture = Fixture::start().await;
+    let curator = fixture.curator().await;
     let client = fixture.client().await;
     curator.create_client("q", "DistributedQueue", "/cq", json!({})).await;
     for data in ["one", "two"] {
@@ -181,8 +181,8 @@ async fn requeued_curator_item_keeps_framing() {
 
 #[tokio::test]
 async fn lost_reply_is_resolved_by_marker() {
-    let Some((fixture, proxy)) = Fixture::start_behind_proxy("").await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let (fixture, proxy) = Fixture::start_behind_proxy("").await;
+    let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     let console = &fixture.console;
     kazoo.create_client("q", "Queue", "/lost", json!({})).await;
@@ -221,8 +221,8 @@ async fn lost_reply_is_resolved_by_marker() {
 
 #[tokio::test]
 async fn read_only_or_stale_console_refuses_actions() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("a", "/ro/lock").await;
     let lock = wait_for_waiters(&fixture.console, "/ro/lock", 0).await;
     let action = release_action(&lock.holders[0]);

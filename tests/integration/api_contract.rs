@@ -16,8 +16,8 @@ fn assert_has(value: &Value, expected: &str) {
 
 #[tokio::test]
 async fn bodies_match_api_contract() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for name in ["a", "b"] {
         kazoo.create_client(name, "Lock", "/app/lock", json!({})).await;
@@ -131,7 +131,7 @@ async fn bodies_match_api_contract() {
 
 #[tokio::test]
 async fn pages_are_stable_while_rows_change() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/paged", "n", 100, b"").await;
     fixture.console.wait_for_znode("/paged/n000099").await;

@@ -43,8 +43,8 @@ struct AuditFixture {
 }
 
 impl AuditFixture {
-    async fn start() -> Option<Self> {
-        Some(Self::new(Fixture::start_with(options(), CONFIG).await?).await)
+    async fn start() -> Self {
+        Self::new(Fixture::start_with(options(), CONFIG).await).await
     }
 
     async fn new(Fixture { console, zookeeper }: Fixture) -> Self {
@@ -74,7 +74,7 @@ pub(crate) async fn verify_log(folder: &Path) -> (Option<i32>, String) {
 
 #[tokio::test]
 async fn action_is_logged_before_and_after() {
-    let Some(fixture) = AuditFixture::start().await else { return };
+    let fixture = AuditFixture::start().await;
     zookeeper::put(&fixture.client, "/app/locks/open", b"").await;
     zookeeper::put(&fixture.client, "/app/locks/secret/s", b"").await;
     let data = b"twenty bytes of data".as_slice();
@@ -129,7 +129,7 @@ async fn action_is_logged_before_and_after() {
 
 #[tokio::test]
 async fn open_intents_are_resolved_after_crash() {
-    let Some((fixture, proxy)) = Fixture::start_behind_proxy(CONFIG).await else { return };
+    let (fixture, proxy) = Fixture::start_behind_proxy(CONFIG).await;
     let mut fixture = AuditFixture::new(fixture).await;
     for round in 0..6_u64 {
         let item = fixture.create_sequential("/app/jobs/job-", format!("item {round}").as_bytes()).await;
@@ -180,7 +180,7 @@ async fn open_intents_are_resolved_after_crash() {
 
 #[tokio::test]
 async fn altered_or_truncated_log_fails_verification() {
-    let Some(mut fixture) = AuditFixture::start().await else { return };
+    let mut fixture = AuditFixture::start().await;
     for key in ["one", "two"] {
         let item = fixture.create_sequential("/app/jobs/job-", b"data").await;
         let plan = fixture.requeue_plan(&item).await;
@@ -236,7 +236,7 @@ async fn altered_or_truncated_log_fails_verification() {
 
 #[tokio::test]
 async fn export_matches_audit_page() {
-    let Some(fixture) = AuditFixture::start().await else { return };
+    let fixture = AuditFixture::start().await;
     let reasons = [
         "=HYPERLINK(\"http://x\",\"y\")",
         "two lines\r\n2026-01-01,forged,entry",
@@ -337,7 +337,7 @@ async fn invalid_audit_filters_are_refused() {
 
 #[tokio::test]
 async fn unwritable_audit_log_prevents_actions() {
-    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     create_items(&client, "/full/queue", "item", 3).await;
     let all = fixture.console.wait_for_items("/full/queue", 3).await;

@@ -10,7 +10,7 @@ use zooscope_protocol::api::{LoginMethod, SignInSession, UserBody};
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{AuthMode, RefusalCode, Role, View};
 
-pub(crate) async fn start_with_users(config: &str) -> Option<Fixture> {
+pub(crate) async fn start_with_users(config: &str) -> Fixture {
     Fixture::start_with_users("", config, "").await
 }
 

@@ -22,7 +22,7 @@ async fn assert_unharmed(console: &Console) {
 
 #[tokio::test]
 async fn invalid_urls_are_refused_with_codes() {
-    let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
+    let Fixture { console, .. } = FIXTURE.get().await;
     let long = format!("/clusters/test/node?path=/{}", "a".repeat(60_000));
     for (path, status, code) in [
         ("/nowhere", 404, RefusalCode::NotFound),
@@ -82,7 +82,7 @@ async fn invalid_urls_are_refused_with_codes() {
 
 #[tokio::test]
 async fn invalid_bodies_are_refused_with_codes() {
-    let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
+    let Fixture { console, .. } = FIXTURE.get().await;
     let plans = "/clusters/test/plans";
     let send = async |body: Vec<u8>, kind: &str| {
         let request = console.request("POST", plans).headers(console.site_headers());
@@ -124,7 +124,7 @@ async fn invalid_bodies_are_refused_with_codes() {
 
 #[tokio::test]
 async fn cross_origin_requests_are_refused() {
-    let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
+    let Fixture { console, .. } = FIXTURE.get().await;
     let body = json!({"type": "release", "path": "/a", "czxid": "1", "version": 0});
     let post = |headers: &[(&str, &str)]| {
         let request = console.request("POST", "/clusters/test/plans").json(&body);
@@ -155,7 +155,7 @@ async fn cross_origin_requests_are_refused() {
 
 #[tokio::test]
 async fn invalid_frame_keeps_stream_open() {
-    let Some(Fixture { console, zookeeper }) = FIXTURE.get().await else { return };
+    let Fixture { console, zookeeper } = FIXTURE.get().await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     zookeeper::put(&client, "/there", b"").await;
     for codec in Codec::ALL {
@@ -254,7 +254,7 @@ fn sample<S: Strategy>(runner: &mut TestRunner, strategy: &S) -> S::Value {
 
 #[tokio::test]
 async fn invalid_parameters_are_refused_quickly() {
-    let Some(Fixture { console, .. }) = FIXTURE.get().await else { return };
+    let Fixture { console, .. } = FIXTURE.get().await;
     let mut runner = TestRunner::deterministic();
     let before = console.resident_kib();
     let mut durations = Vec::new();
@@ -343,7 +343,7 @@ const PATH_SPELLINGS: [&str; 40] = [
 #[tokio::test]
 async fn no_other_spelling_reveals_hidden_path() {
     const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
-    let Some(fixture) = crate::auth::start_with_users(RULES).await else { return };
+    let fixture = crate::auth::start_with_users(RULES).await;
     let client = fixture.client().await;
     for path in ["/hidden/lock", "/hidde\u{301}n/lock", "/hidd\u{e9}n/lock"] {
         zookeeper::put(&client, path, b"canary").await;

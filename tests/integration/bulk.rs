@@ -24,7 +24,7 @@ pub(crate) fn bulk_request(action: BulkAction, queue: &str, text: Option<&str>) 
 
 #[tokio::test]
 async fn bulk_skips_changed_items() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     create_items(&client, "/bulk/queue", "good", 60).await;
     create_items(&client, "/bulk/queue", "poison", 130).await;
@@ -78,7 +78,7 @@ async fn bulk_skips_changed_items() {
 
 #[tokio::test]
 async fn bulk_checks_marked_items_and_can_be_stopped() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     create_items(&client, "/stop/queue", "item", 400).await;
     let all = console.wait_for_items("/stop/queue", 400).await;
@@ -141,8 +141,8 @@ fn assert_consumed_once(consumed: [Vec<String>; 3], count: usize) {
 
 #[tokio::test]
 async fn bulk_skips_items_taken_by_consumers() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     create_items(&client, "/busy/queue/entries", "item", 300).await;
     zookeeper::put(&client, "/busy/queue/taken", b"").await;
@@ -173,8 +173,8 @@ async fn bulk_skips_items_taken_by_consumers() {
 
 #[tokio::test]
 async fn requeues_beside_consumers_lose_no_items() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     create_items(&client, "/total/queue/entries", "item", 80).await;
     zookeeper::put(&client, "/total/queue/taken", b"").await;
@@ -203,7 +203,7 @@ async fn requeues_beside_consumers_lose_no_items() {
 
 #[tokio::test]
 async fn unknown_outcome_ends_bulk() {
-    let Some((fixture, proxy)) = Fixture::start_behind_proxy("").await else { return };
+    let (fixture, proxy) = Fixture::start_behind_proxy("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/unknown/queue", "item", 130).await;
@@ -246,7 +246,7 @@ async fn unknown_outcome_ends_bulk() {
 
 #[tokio::test]
 async fn three_failures_in_a_row_end_bulk() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     // Items can be created here but not deleted.
     let acls = [Acl::new(Permission::READ | Permission::CREATE, AuthId::anyone())];
@@ -268,7 +268,7 @@ async fn three_failures_in_a_row_end_bulk() {
 
 #[tokio::test]
 async fn freeze_ends_running_bulk() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     create_items(&client, "/frozen/queue", "item", 120).await;
     console.wait_for_items("/frozen/queue", 120).await;

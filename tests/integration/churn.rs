@@ -43,8 +43,8 @@ async fn start_lock_loops(peer: &Peer, kinds: [&str; 4]) -> Vec<String> {
 
 #[tokio::test]
 async fn console_matches_clients_after_churn() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let (Some(kazoo), Some(curator)) = (fixture.kazoo().await, fixture.curator().await) else { return };
+    let fixture = Fixture::start().await;
+    let (kazoo, curator) = (fixture.kazoo().await, fixture.curator().await);
     let kazoo_locks = start_lock_loops(&kazoo, ["Lock", "ReadLock", "WriteLock", "Semaphore"]).await;
     let curator_locks =
         start_lock_loops(&curator, ["InterProcessMutex", "ReadLock", "WriteLock", "InterProcessSemaphoreV2"])

@@ -22,9 +22,7 @@ async fn expect(command: &str, variables: &[(&str, &str)], code: i32, text: &str
 
 #[tokio::test]
 async fn reading_works_directly_and_through_console() {
-    let Some(fixture) = Fixture::start_with(options(), "[thresholds]\nwaiting_s = [1, 1, 3600]").await else {
-        return;
-    };
+    let fixture = Fixture::start_with(options(), "[thresholds]\nwaiting_s = [1, 1, 3600]").await;
     let clients = [fixture.client().await, fixture.client().await];
     zookeeper::put(&clients[0], "/app/lock", b"").await;
     for (number, name) in ["ann", "bob\u{202e}"].into_iter().enumerate() {
@@ -61,7 +59,7 @@ async fn reading_works_directly_and_through_console() {
     );
     expect(&format!("history /app/lock --url {url}"), &[], 0, "ann").await;
 
-    let watch = Service::start(&format!("zooscope locks --watch --zookeeper {connect}"), &[]).unwrap();
+    let watch = Service::start(&format!("zooscope locks --watch --zookeeper {connect}"), &[]);
     watch.wait_for_word("ann", 0).await;
     clients[0].delete(&format!("/app/lock/{}", kazoo_contender(0)), None).await.unwrap();
     watch.wait_for_word("bob", 0).await;
@@ -81,13 +79,10 @@ async fn wrong_source_is_an_error() {
 #[tokio::test]
 async fn actions_obey_roles_confirmations_and_approvals() {
     let tokens = token_config("viewer") + &token_config("operator").replace("'viewer'", "'operator'");
-    let Some(fixture) =
+    let fixture =
         start_with_users(&format!("{tokens}[[policy]]\npath = '/locks/**'\nrequire = {{ approvals = 1 }}\n"))
-            .await
-    else {
-        return;
-    };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+            .await;
+    let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     let holder = kazoo.create_client("a", "Lock", "/locks/pay", json!({})).await;
     let waiter = kazoo.create_client("b", "Lock", "/locks/pay", json!({})).await;

@@ -22,7 +22,7 @@ fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
 
 #[tokio::test]
 async fn role_change_ends_session() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let mut stream = ann.stream(Codec::Json).await;
@@ -79,7 +79,7 @@ fn config_with_ann_as_viewer(before: &str) -> String {
 
 #[tokio::test]
 async fn demotion_ends_bulk_and_sign_out_does_not() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     let bob = console.sign_in("bob").await;
@@ -116,7 +116,7 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
 
 #[tokio::test]
 async fn new_deny_rule_applies_to_open_streams() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let connect = fixture.zookeeper.connect();
     let client = fixture.client().await;

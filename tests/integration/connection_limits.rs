@@ -102,7 +102,7 @@ async fn send_without_reading(console: &Console) -> TcpStream {
 
 #[tokio::test]
 async fn client_that_stops_reading_is_disconnected() {
-    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let server = zookeeper::start(zookeeper::options()).await;
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::put(&client, "/large", &vec![b'x'; 900_000]).await;
     let console = Console::start_with_config(&server.connect(), "[limits]\nsockets = 10\n").await;

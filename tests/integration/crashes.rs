@@ -181,7 +181,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
 
 #[tokio::test]
 async fn crash_never_loses_or_duplicates_items() {
-    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut fixture = Fixture::start().await;
     for round in 0..env_count("ZOOSCOPE_CRASHES", 25) {
         crash(&mut fixture, round).await;
     }
@@ -250,7 +250,7 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
 
 #[tokio::test]
 async fn interrupted_deletion_of_subtree_loses_nothing() {
-    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut fixture = Fixture::start().await;
     let points = [&["batch"][..], &FAILPOINTS].concat();
     // By default one for each failpoint, because a round takes several seconds.
     let rounds = env_count("ZOOSCOPE_CRASHES", 25) * 2 / 5;

@@ -34,7 +34,7 @@ async fn assert_consumed_in_order(fixture: &LockFixture, path: &str, kind: &str,
 
 #[tokio::test]
 async fn queue_is_first_in_first_out() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/curator/queues/plain";
     let items = ["first", "second", "third"].map(|data| (data, json!({})));
     put_items(fixture, path, "DistributedQueue", json!({}), &items).await;
@@ -47,7 +47,7 @@ async fn queue_is_first_in_first_out() {
 
 #[tokio::test]
 async fn id_queue_keeps_order() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/curator/queues/by-id";
     let items = [("first", "zebra"), ("second", "ant"), ("third", "ant")];
     let items = items.map(|(data, id)| (data, json!({"item": id})));
@@ -59,7 +59,7 @@ async fn id_queue_keeps_order() {
 
 #[tokio::test]
 async fn priority_queue_is_shown_in_consumption_order() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/curator/queues/priority";
     let items =
         [("normal", 5), ("urgent", -3), ("low", 1000), ("zero", 0), ("normal too", 5), ("lowest", i32::MAX)];
@@ -76,7 +76,7 @@ async fn priority_queue_is_shown_in_consumption_order() {
 
 #[tokio::test]
 async fn delay_queue_keeps_items_until_due() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/curator/queues/delay";
     let now = zooscope::clock::now().0;
     let times = [("later", 3_600_000), ("second", -1_000), ("first", -60_000), ("third", -500)];
@@ -93,7 +93,7 @@ async fn delay_queue_keeps_items_until_due() {
 
 #[tokio::test]
 async fn simple_queue_shows_raw_data() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/curator/queues/simple";
     let items = ["first", "second"].map(|data| (data, json!({})));
     put_items(fixture, path, "SimpleDistributedQueue", json!({}), &items).await;
@@ -105,7 +105,7 @@ async fn simple_queue_shows_raw_data() {
 
 #[tokio::test]
 async fn item_with_lock_is_in_flight() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/queues/locked", &fixture.peer);
     let lock_path = format!("{path}-locks");
     let items = ["first", "second", "poison"].map(|data| (data, json!({})));
@@ -141,7 +141,7 @@ async fn item_with_lock_is_in_flight() {
 
 #[tokio::test]
 async fn sharded_queue_is_shown_as_separate_queues() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, leader, peer) = ("/curator/queues/sharded", "/curator/queues/sharder", &fixture.peer);
     let session = peer.create_client("sharder", "QueueSharder", path, json!({"leader_path": leader})).await;
     for data in ["first", "second"] {

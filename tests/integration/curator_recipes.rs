@@ -11,13 +11,13 @@ use crate::lock_fixture::{
 
 static FIXTURE: SharedLockFixture = SharedLockFixture::const_new();
 
-pub(crate) async fn fixture() -> Option<&'static LockFixture> {
+pub(crate) async fn fixture() -> &'static LockFixture {
     LockFixture::get(&FIXTURE, Peer::curator).await
 }
 
 #[tokio::test]
 async fn mutex_passes_to_next_waiter() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/mutex", &fixture.peer);
     let names = fixture.queue_contenders(path, &["InterProcessMutex"; 4], json!({})).await;
     let lock = fixture.verified_lock(path).await;
@@ -42,7 +42,7 @@ async fn mutex_passes_to_next_waiter() {
 
 #[tokio::test]
 async fn reentrant_mutex_has_one_member() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/again", &fixture.peer);
     let names = fixture.create_contenders(path, &["InterProcessMutex"; 2], json!({})).await;
     for _ in 0..3 {
@@ -62,7 +62,7 @@ async fn reentrant_mutex_has_one_member() {
 
 #[tokio::test]
 async fn two_threads_of_one_client_do_not_deadlock() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/threads", &fixture.peer);
     let session = peer.connect_client("threads").await;
     for thread in ["thread 1", "thread 2"] {
@@ -83,7 +83,7 @@ async fn two_threads_of_one_client_do_not_deadlock() {
 
 #[tokio::test]
 async fn revocation_request_keeps_holder() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/revocable", &fixture.peer);
     for (name, revocable) in [("revocable", true), ("impatient", false)] {
         peer.create_client(name, "InterProcessMutex", path, json!({"revocable": revocable})).await;
@@ -111,7 +111,7 @@ async fn revocation_request_keeps_holder() {
 
 #[tokio::test]
 async fn semaphore_mutex_is_shown_as_semaphore() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/curator/semaphore-mutex";
     let names = fixture.create_contenders(path, &["InterProcessSemaphoreMutex"; 3], json!({})).await;
     queue_for_leases(fixture, path, &names, 1).await;
@@ -128,7 +128,7 @@ async fn semaphore_mutex_is_shown_as_semaphore() {
 
 #[tokio::test]
 async fn semaphore_has_at_most_one_pending_lease() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/semaphore", &fixture.peer);
     let names = fixture.create_contenders(path, &["InterProcessSemaphoreV2"; 5], json!({"leases": 2})).await;
     queue_for_leases(fixture, path, &names[..2], 2).await;
@@ -157,7 +157,7 @@ async fn semaphore_has_at_most_one_pending_lease() {
 
 #[tokio::test]
 async fn semaphore_capacity_follows_shared_count() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/resized", &fixture.peer);
     let count = json!({"leases": 1, "count_path": "/curator/size"});
     let names = fixture.create_contenders(path, &["InterProcessSemaphoreV2"; 3], count).await;
@@ -201,7 +201,7 @@ pub(crate) async fn queue_for_leases(fixture: &LockFixture, path: &str, names: &
 
 #[tokio::test]
 async fn read_write_lock_orders_readers_and_writers() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/curator/rw";
     let kinds = ["ReadLock", "ReadLock", "WriteLock", "ReadLock", "WriteLock", "ReadLock"];
     let names = fixture.queue_contenders(path, &kinds, json!({})).await;
@@ -230,7 +230,7 @@ async fn read_write_lock_orders_readers_and_writers() {
 
 #[tokio::test]
 async fn downgraded_writer_holds_twice() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/downgrade", &fixture.peer);
     let names = fixture.queue_contenders(path, &["WriteLock", "ReadLock"], json!({})).await;
     peer.command(json!({"do": "downgrade", "object": names[0]})).await;
@@ -247,7 +247,7 @@ async fn downgraded_writer_holds_twice() {
 
 #[tokio::test]
 async fn multi_lock_is_shown_at_each_path() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let peer = &fixture.peer;
     let [a, b, c] = ["/curator/multi-a", "/curator/multi-b", "/curator/multi-c"];
     for (name, paths) in [("holds a and b", [a, b]), ("holds c, wants a", [c, a])] {
@@ -279,7 +279,7 @@ async fn multi_lock_is_shown_at_each_path() {
 
 #[tokio::test]
 async fn elections_have_one_leader() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     for (path, kind) in [("/curator/latch", "LeaderLatch"), ("/curator/selector", "LeaderSelector")] {
         let names = fixture.queue_contenders(path, &[kind; 3], json!({})).await;
         for leader in 0..2 {
@@ -299,19 +299,19 @@ async fn elections_have_one_leader() {
 
 #[tokio::test]
 async fn barrier_is_not_a_lock() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     fixture.verify_barrier("/curator/barrier", "DistributedBarrier").await;
 }
 
 #[tokio::test]
 async fn double_barrier_fills_opens_and_empties() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     fixture.verify_double_barrier("/curator/double", "curator", "DistributedDoubleBarrier").await;
 }
 
 #[tokio::test]
 async fn group_members_are_present() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/curator/group", &fixture.peer);
     let names = ["member a", "member b", "member c"];
     for name in names {
@@ -339,7 +339,7 @@ async fn group_members_are_present() {
 
 #[tokio::test]
 async fn counters_and_persistent_nodes_are_not_locks() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let peer = &fixture.peer;
     peer.connect_client("numbers").await;
     for (path, kind) in

@@ -21,16 +21,16 @@ async fn wait_for_cure(fixture: &LockFixture, path: &str, limit: Duration) -> Re
 }
 
 /// Reports a wedged semaphore after seconds.
-async fn start_with_short_threshold() -> Option<LockFixture> {
+async fn start_with_short_threshold() -> LockFixture {
     let options = Options { admin_server: true, ..options() };
-    let base = Fixture::start_with(options, "[thresholds]\nwedged_s = 3\n").await?;
-    let peer = base.curator().await?;
-    Some(LockFixture { base, peer })
+    let base = Fixture::start_with(options, "[thresholds]\nwedged_s = 3\n").await;
+    let peer = base.curator().await;
+    LockFixture { base, peer }
 }
 
 #[tokio::test]
 async fn cure_frees_wedged_semaphore() {
-    let Some(fixture) = &start_with_short_threshold().await else { return };
+    let fixture = &start_with_short_threshold().await;
     let (path, peer) = ("/cured/semaphore", &fixture.peer);
     let names = fixture.create_contenders(path, &["InterProcessSemaphoreV2"; 3], json!({"leases": 1})).await;
     curator_recipes::queue_for_leases(fixture, path, &names, 1).await;
@@ -71,7 +71,7 @@ async fn cure_frees_wedged_semaphore() {
 
 #[tokio::test]
 async fn cure_wakes_reader_waiting_for_later_writer() {
-    let Some(fixture) = kazoo_recipes::fixture().await else { return };
+    let fixture = kazoo_recipes::fixture().await;
     let (path, peer) = ("/cured/readers", &fixture.peer);
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
     let reader = fixture.base.client().await;

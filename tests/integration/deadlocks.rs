@@ -10,10 +10,10 @@ use zooscope_protocol::view::{Deadlock, FindingList, WaitGraph};
 use crate::lock_fixture::matching_lock;
 
 /// Not shared, because the wait graph covers the whole cluster.
-async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Option<Peer>) -> Option<(Fixture, Peer)> {
-    let fixture = Fixture::start().await?;
-    let peer = peer(&fixture.zookeeper.connect()).await?;
-    Some((fixture, peer))
+async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Peer) -> (Fixture, Peer) {
+    let fixture = Fixture::start().await;
+    let peer = peer(&fixture.zookeeper.connect()).await;
+    (fixture, peer)
 }
 
 /// Objects are named `CLIENT@PATH`.
@@ -66,7 +66,7 @@ async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
 
 #[tokio::test]
 async fn deadlock_is_reported_with_its_cycle() {
-    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let (fixture, peer) = start_fixture(Peer::kazoo).await;
     let (ann, bob) = (peer.connect_client("ann").await, peer.connect_client("bob").await);
     let cleo = peer.connect_client("cleo").await;
     let ann_a = create_object(&peer, "ann", "Lock", "/a", json!({})).await;
@@ -113,7 +113,7 @@ async fn deadlock_is_reported_with_its_cycle() {
 
 #[tokio::test]
 async fn first_findings_reply_includes_old_deadlock() {
-    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let (fixture, peer) = start_fixture(Peer::kazoo).await;
     let mut objects = Vec::new();
     for (client, first, second) in [("ann", "/a", "/b"), ("bob", "/b", "/a")] {
         peer.connect_client(client).await;
@@ -133,7 +133,7 @@ async fn first_findings_reply_includes_old_deadlock() {
 
 #[tokio::test]
 async fn unnamed_kazoo_locks_do_not_deadlock() {
-    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let (fixture, peer) = start_fixture(Peer::kazoo).await;
     let (first, second) = (peer.connect_client("first").await, peer.connect_client("second").await);
     let holder = create_object(&peer, "first", "Lock", "/unnamed", json!({"identifier": null})).await;
     let waiter = create_object(&peer, "second", "Lock", "/unnamed", json!({"identifier": null})).await;
@@ -146,7 +146,7 @@ async fn unnamed_kazoo_locks_do_not_deadlock() {
 
 #[tokio::test]
 async fn curator_clients_on_one_host_do_not_deadlock() {
-    let Some((fixture, peer)) = start_fixture(Peer::curator).await else { return };
+    let (fixture, peer) = start_fixture(Peer::curator).await;
     let (first, second) = (peer.connect_client("first").await, peer.connect_client("second").await);
     let holder = create_object(&peer, "first", "InterProcessMutex", "/host", json!({})).await;
     let waiter = create_object(&peer, "second", "InterProcessMutex", "/host", json!({})).await;
@@ -160,7 +160,7 @@ async fn curator_clients_on_one_host_do_not_deadlock() {
 
 #[tokio::test]
 async fn concurrent_readers_both_hold() {
-    let Some((fixture, peer)) = start_fixture(Peer::curator).await else { return };
+    let (fixture, peer) = start_fixture(Peer::curator).await;
     for client in ["reader 1", "reader 2"] {
         peer.connect_client(client).await;
         let name = create_object(&peer, client, "ReadLock", "/shared", json!({})).await;
@@ -173,7 +173,7 @@ async fn concurrent_readers_both_hold() {
 
 #[tokio::test]
 async fn semaphore_deadlock_needs_all_holders_blocked() {
-    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let (fixture, peer) = start_fixture(Peer::kazoo).await;
     let leases = || json!({"leases": 2});
     let p1 = peer.connect_client("p1").await;
     let (p2, p3) = (peer.connect_client("p2").await, peer.connect_client("p3").await);
@@ -203,7 +203,7 @@ async fn semaphore_deadlock_needs_all_holders_blocked() {
 
 #[tokio::test]
 async fn diamond_of_waiters_is_not_a_deadlock() {
-    let Some((fixture, peer)) = start_fixture(Peer::kazoo).await else { return };
+    let (fixture, peer) = start_fixture(Peer::kazoo).await;
     let p1 = peer.connect_client("p1").await;
     for client in ["p2", "p3"] {
         peer.connect_client(client).await;

@@ -35,7 +35,7 @@ async fn create_contender(client: &Client, lock: &str, host: &str) -> String {
 
 #[tokio::test]
 async fn saved_recipe_recognises_locks_and_survives_restart() {
-    let Some(Fixture { mut console, zookeeper }) = Fixture::start().await else { return };
+    let Fixture { mut console, zookeeper } = Fixture::start().await;
     let connect = zookeeper.connect();
     let (first, second) = (zookeeper::client(&connect).await, zookeeper::client(&connect).await);
     for lock in ["a", "b", "c"] {
@@ -133,7 +133,7 @@ async fn saved_recipe_recognises_locks_and_survives_restart() {
 
 #[tokio::test]
 async fn requeue_in_declared_queue_keeps_priority() {
-    let Some(Fixture { console, zookeeper }) = Fixture::start().await else { return };
+    let Fixture { console, zookeeper } = Fixture::start().await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     zookeeper::put(&client, "/billing/jobs", b"").await;
     for (prefix, data) in [("p7-job-", "one"), ("p7-job-", "two"), ("p3-job-", "three")] {
@@ -166,7 +166,7 @@ async fn requeue_in_declared_queue_keeps_priority() {
 
 #[tokio::test]
 async fn invalid_or_cross_origin_recipes_are_refused() {
-    let Some(Fixture { console, zookeeper }) = Fixture::start().await else { return };
+    let Fixture { console, zookeeper } = Fixture::start().await;
     let with = billing_recipe_with;
     for (declaration, status, code, expected) in [
         (with("name", json!("a b")), 422, RefusalCode::BadRecipe, "`name`"),

@@ -91,7 +91,7 @@ async fn demo_locks_match_client_log() {
 
 #[tokio::test]
 async fn demo_deadlock_recurs() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let log = ClientLog::to_file(&fixture.console.data_dir().join("clients.jsonl")).unwrap();
     let mut options = workload::Options::new(fixture.zookeeper.connect(), log);
     options.deadlock_period = Duration::from_secs(24);

@@ -25,8 +25,7 @@ async fn key_works_once_and_guards_every_route() {
     let console = Service::start(
         "zooscope --zookeeper 127.0.0.1:1 --listen 127.0.0.1:0",
         &[("zooscope.toml", "auth.mode = 'key'")],
-    )
-    .unwrap();
+    );
     let link = console.wait_for_word("?key=", 0).await;
     let origin = link.split_once("/?").unwrap().0;
     for (method, path) in routes().into_iter().chain([("GET".into(), "/".into())]) {
@@ -119,7 +118,7 @@ async fn ops_listener_hides_paths_and_reports_shutdown() {
     let port = unused_port();
     let top = format!("ops_listen = '127.0.0.1:{port}'\ndrain_s = 4\n");
     let rules = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n[[metric]]\npath = '/**'\n";
-    let Some(mut fixture) = Fixture::start_with_users(&top, rules, "").await else { return };
+    let mut fixture = Fixture::start_with_users(&top, rules, "").await;
     let client = fixture.client().await;
     for lock in ["/hidden/lock", "/open/lock"] {
         zookeeper::put(&client, lock, b"").await;

@@ -74,7 +74,7 @@ async fn create_app(client: &Client) {
 
 #[tokio::test]
 async fn export_has_exact_data_of_every_znode() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let client = fixture.client().await;
     create_app(&client).await;
     let console = &fixture.console;
@@ -116,7 +116,7 @@ async fn export_has_exact_data_of_every_znode() {
 #[tokio::test]
 async fn change_during_export_is_marked() {
     let slow = "requests_per_second = 5\nadaptive_rate = false\n";
-    let Some(fixture) = Fixture::start_with_users("", "", slow).await else { return };
+    let fixture = Fixture::start_with_users("", "", slow).await;
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/slow", "a", 15, b"").await;
     for path in ["/slow/deleted", "/slow/replaced", "/slow/same"] {
@@ -139,7 +139,7 @@ async fn change_during_export_is_marked() {
 async fn export_has_no_hidden_or_masked_data() {
     let rules = "[[policy]]\npath = '/app/hidden/**'\ndeny = { viewer = ['view'] }\n\
                  [[mask]]\npath = '/app/masked/**'\nunless = 'operator'\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
+    let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
     let long = "canary".repeat(10_000);
     for (path, data) in [
@@ -171,7 +171,7 @@ async fn export_has_no_hidden_or_masked_data() {
 
 #[tokio::test]
 async fn download_has_exact_data() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
     let (path, stored) = ("/files/a \"b\".json", noise(900_000));

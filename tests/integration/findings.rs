@@ -17,8 +17,8 @@ const THRESHOLDS: &str = "[thresholds]\ntaken_s = 2\nreturns = 3\n";
 async fn lock_finding_follows_configured_threshold() {
     let low = "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 3600, 3600]\n";
     let high = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
-    let Some(fixture) = Fixture::start_with(options(), low).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start_with(options(), low).await;
+    let kazoo = fixture.kazoo().await;
     let lenient = Console::start_with_config(&fixture.zookeeper.connect(), high).await;
     lenient.wait_until_live(TIMEOUT).await;
     kazoo.queue_for_lock(&fixture.client().await, "/reports/nightly", &["holder", "waiter"]).await;
@@ -45,8 +45,8 @@ async fn lock_finding_follows_configured_threshold() {
 
 #[tokio::test]
 async fn returning_kazoo_item_is_reported_and_dead_lettered() {
-    let Some(fixture) = Fixture::start_with(options(), THRESHOLDS).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let session = kazoo.create_client("slow", "LockingQueue", "/workers/reports", json!({})).await;
     kazoo.create_client("failing", "LockingQueue", "/workers/mail", json!({})).await;
@@ -78,8 +78,8 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
 
 #[tokio::test]
 async fn requeued_curator_item_is_followed_and_dead_lettered() {
-    let Some(fixture) = Fixture::start_with(options(), THRESHOLDS).await else { return };
-    let Some(curator) = fixture.curator().await else { return };
+    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let curator = fixture.curator().await;
     let console = &fixture.console;
     let consumer = json!({"consumes": true, "waits": true, "lock_path": "/workers/mail-locks"});
     curator.create_client("failing", "DistributedQueue", "/workers/mail", consumer).await;

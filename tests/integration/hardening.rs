@@ -105,7 +105,7 @@ async fn console_with_certificate_speaks_only_tls() {
 
 #[tokio::test]
 async fn every_response_has_security_headers() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
     let client = reqwest::Client::new();
@@ -205,7 +205,7 @@ async fn slow_or_long_headers_do_not_block_others() {
 
 #[tokio::test]
 async fn sign_in_flood_uses_bounded_memory() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let bob = console.sign_in("bob").await;
     let before = console.resident_kib();

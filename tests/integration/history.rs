@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use harness::requirements::or_skip;
+use harness::requirements::require_file;
 use harness::stream::StreamClient;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, wait_for_children};
 use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually};
@@ -77,8 +77,8 @@ async fn hand_over(
 
 #[tokio::test]
 async fn past_matches_clients_even_after_crash() {
-    let Some(mut fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let mut fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let observer = fixture.client().await;
     wait_for_recording(&fixture.console).await;
     let names = ["a", "b", "c", "d"];
@@ -144,8 +144,8 @@ async fn past_matches_clients_even_after_crash() {
 #[tokio::test]
 async fn hidden_lock_has_no_past() {
     const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n";
-    let Some(fixture) = start_with_users(RULES).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(RULES).await;
+    let kazoo = fixture.kazoo().await;
     let [vic, bob] = fixture.console.sign_in_each(["vic", "bob"]).await;
     for (name, path) in [("a", "/hidden/lock"), ("b", "/open/lock")] {
         kazoo.hold_lock(name, path).await;
@@ -181,7 +181,7 @@ async fn hidden_lock_has_no_past() {
 
 #[tokio::test]
 async fn oldest_file_is_deleted_when_recording_is_too_large() {
-    let Some(zookeeper) = zookeeper::start(zookeeper::options()).await else { return };
+    let zookeeper = zookeeper::start(zookeeper::options()).await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     // Everything in the directory of a lock is recorded, and copied to each new file.
     let prefix = format!("note-{}", "x".repeat(60));
@@ -204,7 +204,7 @@ async fn oldest_file_is_deleted_when_recording_is_too_large() {
 
 #[tokio::test]
 async fn step_back_reaches_holder_from_before_the_recording() {
-    let Some(zookeeper) = zookeeper::start(zookeeper::options()).await else { return };
+    let zookeeper = zookeeper::start(zookeeper::options()).await;
     let client = zookeeper::client(&zookeeper.connect()).await;
     let holder = hold_lock(&client).await;
     let console = Console::start_live(&zookeeper.connect()).await;
@@ -240,7 +240,7 @@ async fn wait_for_gap(console: &Console, cause: &str) {
 
 #[tokio::test]
 async fn full_disk_and_damaged_file_leave_console_live() {
-    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     let console = &mut fixture.console;
     wait_for_recording(console).await;
@@ -266,8 +266,8 @@ async fn full_disk_and_damaged_file_leave_console_live() {
 #[tokio::test]
 async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
     let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
-    let Some(_) = or_skip(std::fs::metadata(&library).map_err(|_| "libfaketime is missing")) else { return };
-    let Some(mut fixture) = Fixture::start().await else { return };
+    require_file(library.as_ref());
+    let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     let holder = hold_lock(&client).await;
     let console = &mut fixture.console;

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use harness::requirements::or_skip;
+use harness::requirements::require;
 use harness::scale::many_browsers::ContendedLocks;
 use harness::scale::{Quantiles, seeded_zookeeper};
 use harness::wait::{env_count, env_seconds};
@@ -54,7 +54,7 @@ async fn past_matches_demo_log_at_random_moments() {
     let half = env_seconds("ZOOSCOPE_DEMO_SECONDS", 24) / 2;
     // Beside other tests, a client may need seconds to log a change.
     let margin_ms = i64::from(env_count("ZOOSCOPE_MARGIN_MS", 3_000));
-    let Some(mut fixture) = or_skip(seeded_zookeeper::start_empty().await) else { return };
+    let mut fixture = require(seeded_zookeeper::start_empty().await);
     let console = &mut fixture.console;
     let log = console.data_dir().join("clients.jsonl");
     let options = workload::Options::new(fixture.zookeeper.connect(), ClientLog::to_file(&log).unwrap());
@@ -95,7 +95,7 @@ async fn past_matches_demo_log_at_random_moments() {
 async fn every_contender_is_recorded_under_load() {
     let span = env_seconds("ZOOSCOPE_RECORDING_SECONDS", 8);
     let rate = env_count("ZOOSCOPE_RECORDING_RATE", 200) as usize;
-    let Some(Fixture { console, zookeeper }) = or_skip(seeded_zookeeper::start_empty().await) else { return };
+    let Fixture { console, zookeeper } = require(seeded_zookeeper::start_empty().await);
     let before = wait_for_recording(&console).await;
     let mut locks = ContendedLocks::create(&zookeeper.connect()).await;
     let from = clock::now();

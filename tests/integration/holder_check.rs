@@ -27,8 +27,8 @@ fn holder_warnings(plan: &Plan) -> Vec<&str> {
 
 #[tokio::test]
 async fn misread_lock_is_not_released() {
-    let Some(fixture) = fixture().await else { return };
-    let Some(other) = fixture.base.kazoo().await else { return };
+    let fixture = fixture().await;
+    let other = fixture.base.kazoo().await;
     let path = "/misread/takeover";
     for (peer, client) in [(&fixture.peer, "old"), (&fixture.peer, "newer"), (&other, "newest")] {
         peer.create_client(client, "Takeover", path, json!({})).await;
@@ -54,8 +54,8 @@ async fn misread_lock_is_not_released() {
 
 #[tokio::test]
 async fn true_holder_is_never_refused() {
-    let Some(fixture) = fixture().await else { return };
-    let Some(other) = fixture.base.kazoo().await else { return };
+    let fixture = fixture().await;
+    let other = fixture.base.kazoo().await;
     let (path, peer) = ("/true-holder/lock", &fixture.peer);
     let observer = fixture.base.client().await;
     let contenders = [(peer, "first"), (&other, "second"), (peer, "third"), (peer, "fourth")];
@@ -90,8 +90,8 @@ async fn true_holder_is_never_refused() {
 #[tokio::test]
 async fn plan_warns_when_watches_are_unavailable() {
     let extra = vec!["4lw.commands.whitelist=srvr".to_owned()];
-    let Some(fixture) = Fixture::start_with(Options { extra, ..options() }, "").await else { return };
-    let Some(peer) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start_with(Options { extra, ..options() }, "").await;
+    let peer = fixture.kazoo().await;
     let fixture = LockFixture { base: fixture, peer };
     fixture.queue_contenders("/hidden-watches", &["Lock"; 2], json!({})).await;
     let plan = plan_release(&fixture, "/hidden-watches", "/hidden-watches#0").await.unwrap();

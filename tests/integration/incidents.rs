@@ -39,10 +39,8 @@ async fn long_wait_is_alerted_once_and_resolved() {
         "[[alert]]\nurl = 'http://127.0.0.1:{port}/hook'\nsecret_file = '{}'\n",
         secret_file.display()
     );
-    let Some(mut fixture) = Fixture::start_with(options(), &format!("{THRESHOLDS}{alert}")).await else {
-        return;
-    };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let mut fixture = Fixture::start_with(options(), &format!("{THRESHOLDS}{alert}")).await;
+    let kazoo = fixture.kazoo().await;
     let waiter = block_lock(&kazoo, "/locks/pay").await;
     let console = &fixture.console;
     let incident = eventually("an incident opens", INCIDENT_TIMEOUT, async || {
@@ -103,8 +101,8 @@ async fn hidden_and_muted_incidents_cause_no_alert() {
         "{THRESHOLDS}[[policy]]\npath = '/hidden/**'\ndeny = {{ viewer = ['view'] }}\n[[metric]]\npath = '/**'\n\
          [[alert]]\nurl = 'http://127.0.0.1:{port}'\n"
     );
-    let Some(fixture) = start_with_users(&config).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(&config).await;
+    let kazoo = fixture.kazoo().await;
     let locks = ["/hidden/lock", "/open/lock"];
     for lock in locks {
         block_lock(&kazoo, lock).await;

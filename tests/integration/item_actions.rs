@@ -13,8 +13,8 @@ use crate::queue_fixture::{dead_letter_action, refusal_code, requeue_action};
 
 #[tokio::test]
 async fn item_moved_to_head_is_taken_next() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for (object, kind) in [("queue", "Queue"), ("locking", "LockingQueue")] {
         let path = format!("/head/{object}");
@@ -51,8 +51,8 @@ async fn item_moved_to_head_is_taken_next() {
 
 #[tokio::test]
 async fn curator_honours_changed_priority_time_and_order() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(curator) = fixture.curator().await else { return };
+    let fixture = Fixture::start().await;
+    let curator = fixture.curator().await;
     let console = &fixture.console;
     curator.connect_client("p").await;
     let now = zooscope::clock::now().0;
@@ -103,8 +103,8 @@ async fn curator_honours_changed_priority_time_and_order() {
 
 #[tokio::test]
 async fn taken_item_is_returned_by_force() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     for name in ["old", "new"] {
         kazoo.create_client(name, "LockingQueue", "/back/queue", json!({})).await;
@@ -152,13 +152,13 @@ async fn taken_item_is_returned_by_force() {
 async fn item_of_disconnected_consumer_is_returned() {
     let extra = vec!["maxSessionTimeout=30000".to_owned()];
     let options = zookeeper::Options { admin_server: true, extra, ..zookeeper::options() };
-    let Some(zookeeper) = zookeeper::start(options).await else { return };
+    let zookeeper = zookeeper::start(options).await;
     let connect = zookeeper.connect();
     let admin = format!("http://{{host}}:{}/commands", zookeeper.admin_port().unwrap());
     let config = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\nadmin = '{admin}'\n");
     let console = &Console::start_configured(&config).await;
     console.wait_until_live(TIMEOUT).await;
-    let Some(kazoo) = Peer::kazoo(&connect).await else { return };
+    let kazoo = Peer::kazoo(&connect).await;
     kazoo.create_client("producer", "LockingQueue", "/gone/queue", json!({})).await;
     kazoo.put("producer", "only").await;
     let item = console.wait_for_items("/gone/queue", 1).await.remove(0);
@@ -190,8 +190,8 @@ async fn item_of_disconnected_consumer_is_returned() {
 
 #[tokio::test]
 async fn dead_letter_keeps_item_and_is_replayed() {
-    let Some(mut fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let mut fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     kazoo.create_client("lq", "LockingQueue", "/app/queue", json!({})).await;
     kazoo.put("lq", "poison").await;
@@ -230,8 +230,8 @@ async fn dead_letter_keeps_item_and_is_replayed() {
 
 #[tokio::test]
 async fn deleted_item_is_restored_once() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     let console = &fixture.console;
     kazoo.create_client("q", "Queue", "/undo/queue", json!({})).await;
@@ -256,8 +256,8 @@ async fn deleted_item_is_restored_once() {
 
 #[tokio::test]
 async fn added_item_is_consumed_by_each_library() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let (Some(kazoo), Some(curator)) = (fixture.kazoo().await, fixture.curator().await) else { return };
+    let fixture = Fixture::start().await;
+    let (kazoo, curator) = (fixture.kazoo().await, fixture.curator().await);
     let console = &fixture.console;
     let now = zooscope::clock::now().0;
     for (peer, kind, first) in [
@@ -298,8 +298,8 @@ async fn added_item_is_consumed_by_each_library() {
 
 #[tokio::test]
 async fn item_with_partly_visible_acl_is_not_moved() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let (client, console) = (fixture.client().await, &fixture.console);
     kazoo.create_client("q", "Queue", "/owned/queue", json!({})).await;
     kazoo.put("q", "one").await;

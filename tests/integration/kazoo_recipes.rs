@@ -12,13 +12,13 @@ use crate::lock_fixture::{
 
 static FIXTURE: SharedLockFixture = SharedLockFixture::const_new();
 
-pub(crate) async fn fixture() -> Option<&'static LockFixture> {
+pub(crate) async fn fixture() -> &'static LockFixture {
     LockFixture::get(&FIXTURE, Peer::kazoo).await
 }
 
 #[tokio::test]
 async fn lock_passes_to_next_waiter() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/lock", &fixture.peer);
     let names = fixture.queue_contenders(path, &["Lock"; 4], json!({})).await;
     let lock = fixture.verified_lock(path).await;
@@ -44,7 +44,7 @@ async fn lock_passes_to_next_waiter() {
 
 #[tokio::test]
 async fn persistent_lock_outlives_session() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/persistent", &fixture.peer);
     for (name, ephemeral) in [("persistent", false), ("waiter", true)] {
         peer.create_client(name, "Lock", path, json!({"ephemeral": ephemeral})).await;
@@ -66,7 +66,7 @@ async fn persistent_lock_outlives_session() {
 
 #[tokio::test]
 async fn read_write_lock_orders_readers_and_writers() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/kazoo/rw";
     let kinds = ["ReadLock", "ReadLock", "WriteLock", "ReadLock", "WriteLock"];
     let names = fixture.queue_contenders(path, &kinds, json!({})).await;
@@ -95,7 +95,7 @@ async fn read_write_lock_orders_readers_and_writers() {
 
 #[tokio::test]
 async fn semaphore_includes_its_inner_lock() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/semaphore", &fixture.peer);
     let names = fixture.create_contenders(path, &["Semaphore"; 5], json!({"leases": 2})).await;
     let observer = fixture.base.client().await;
@@ -136,7 +136,7 @@ async fn semaphore_includes_its_inner_lock() {
 
 #[tokio::test]
 async fn election_has_one_leader() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/kazoo/election";
     let names = fixture.queue_contenders(path, &["Election"; 3], json!({})).await;
     let lock = fixture.verified_lock(path).await;
@@ -149,7 +149,7 @@ async fn election_has_one_leader() {
 
 #[tokio::test]
 async fn queue_items_are_shown_in_consumption_order() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/queue", &fixture.peer);
     peer.create_client("queue", "Queue", path, json!({})).await;
     for (data, priority) in [("low", 200), ("urgent", 10), ("first", 100), ("second", 100), ("at once", 0)] {
@@ -165,7 +165,7 @@ async fn queue_items_are_shown_in_consumption_order() {
 
 #[tokio::test]
 async fn taken_item_stays_until_consumed() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/locking", &fixture.peer);
     let mut sessions = Vec::new();
     for name in ["worker a", "worker b"] {
@@ -202,19 +202,19 @@ async fn taken_item_stays_until_consumed() {
 
 #[tokio::test]
 async fn barrier_is_not_a_lock() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     fixture.verify_barrier("/kazoo/barrier", "Barrier").await;
 }
 
 #[tokio::test]
 async fn double_barrier_fills_opens_and_empties() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     fixture.verify_double_barrier("/kazoo/double", "kazoo", "DoubleBarrier").await;
 }
 
 #[tokio::test]
 async fn party_is_a_group() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     for (path, kind) in [("/kazoo/party", "Party"), ("/kazoo/shallow", "ShallowParty")] {
         let peer = &fixture.peer;
         let names: Vec<_> = ["ann", "bob", "cy-rus"].iter().map(|name| format!("{kind} {name}")).collect();
@@ -240,7 +240,7 @@ async fn party_is_a_group() {
 
 #[tokio::test]
 async fn lease_outlives_session() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/lease", &fixture.peer);
     let names = fixture.create_contenders(path, &["NonBlockingLease"; 2], json!({"seconds": 600})).await;
     for name in &names {
@@ -260,7 +260,7 @@ async fn lease_outlives_session() {
 
 #[tokio::test]
 async fn expired_lease_passes_to_next_client() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/short-lease", &fixture.peer);
     peer.create_client("short", "NonBlockingLease", path, json!({"seconds": 1})).await;
     peer.start_acquiring("short").await;
@@ -277,7 +277,7 @@ async fn expired_lease_passes_to_next_client() {
 
 #[tokio::test]
 async fn multi_lease_is_shown_as_separate_leases() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/leases-of-many", &fixture.peer);
     let names = fixture.create_contenders(path, &["MultiNonBlockingLease"; 3], json!({"count": 2})).await;
     for name in &names {
@@ -294,7 +294,7 @@ async fn multi_lease_is_shown_as_separate_leases() {
 
 #[tokio::test]
 async fn partitioner_members_hold_their_partitions() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/set", &fixture.peer);
     let partitions = ["east", "north", "south", "west"];
     // The identity is part of the znode's name.
@@ -319,7 +319,7 @@ async fn partitioner_members_hold_their_partitions() {
 
 #[tokio::test]
 async fn client_names_are_shown_unescaped() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/kazoo/named", &fixture.peer);
     // kazoo's semaphore stores the name of a waiter in Python's notation for bytes.
     let names = ["Zoë's", "back\\slash", "日本 'x' \"y\""];
@@ -365,7 +365,7 @@ async fn wait_for_partitions(fixture: &LockFixture, path: &str, names: &[String]
 
 #[tokio::test]
 async fn counter_is_not_a_lock_or_queue() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let peer = &fixture.peer;
     peer.connect_client("counter").await;
     for (path, curator) in [("/kazoo/counter", false), ("/kazoo/curators-counter", true)] {

@@ -3,8 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness::{Console, Fixture, HTTP, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
-use serde::Deserialize;
+use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 use zooscope_protocol::action::SessionTarget;
@@ -17,21 +16,19 @@ pub(crate) struct LockFixture {
     pub(crate) peer: Peer,
 }
 
-pub(crate) type SharedLockFixture = OnceCell<Option<LockFixture>>;
+pub(crate) type SharedLockFixture = OnceCell<LockFixture>;
 
 impl LockFixture {
-    /// `None` if a requirement is missing.
     pub(crate) async fn get(
         shared: &'static SharedLockFixture,
-        peer: impl AsyncFnOnce(&str) -> Option<Peer>,
-    ) -> Option<&'static Self> {
+        peer: impl AsyncFnOnce(&str) -> Peer,
+    ) -> &'static Self {
         let start = async || {
-            let options = zookeeper::Options { admin_server: true, ..zookeeper::options() };
-            let fixture = Fixture::start_with(options, "").await?;
-            let peer = peer(&fixture.zookeeper.connect()).await?;
-            Some(Self { base: fixture, peer })
+            let fixture = Fixture::start().await;
+            let peer = peer(&fixture.zookeeper.connect()).await;
+            Self { base: fixture, peer }
         };
-        shared.get_or_init(start).await.as_ref()
+        shared.get_or_init(start).await
     }
 
     pub(crate) fn console(&self) -> &Console {
@@ -175,20 +172,17 @@ impl LockFixture {
 
     /// The sessions that watch each path, according to the server. It does not report watches on children.
     pub(crate) async fn watches(&self) -> BTreeMap<String, BTreeSet<String>> {
-        #[derive(Deserialize)]
-        struct WatchesReply {
-            path_to_session_ids: BTreeMap<String, Vec<i64>>,
+        let reply = self.base.zookeeper.four_letter_word("wchp").await.expect("the server answers");
+
+        // Each path is followed by its sessions, indented.
+        let mut watches: Vec<(String, BTreeSet<String>)> = Vec::new();
+        for line in reply.lines().filter(|line| !line.is_empty()) {
+            match (line.strip_prefix("\t0x"), watches.last_mut()) {
+                (Some(id), Some((_, sessions))) => drop(sessions.insert(format!("0x{id:0>16}"))),
+                _ => watches.push((line.to_owned(), BTreeSet::new())),
+            }
         }
-        let port = self.base.zookeeper.admin_port().expect("an AdminServer");
-        let answer = HTTP.get(format!("http://127.0.0.1:{port}/commands/watches_by_path")).send().await;
-        let text = answer.expect("the AdminServer answers").text().await.expect("a body");
-        let answer: WatchesReply = serde_json::from_str(&text).expect("the watches by path");
-        let session = |id: &i64| format!("0x{:016x}", id.cast_unsigned());
-        answer
-            .path_to_session_ids
-            .into_iter()
-            .map(|(path, sessions)| (path, sessions.iter().map(session).collect()))
-            .collect()
+        watches.into_iter().collect()
     }
 
     /// Releases a lock, and waits until others hold it.

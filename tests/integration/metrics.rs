@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use harness::alert_receiver::AlertReceiver;
-use harness::requirements::{find_program, or_skip, package_file};
+use harness::requirements::{package_file, require_program};
 use harness::service::{Service, unused_port};
 use harness::zookeeper::{EPHEMERAL, kazoo_contender, options};
 use harness::{Fixture, HTTP, TIMEOUT, encode_query, eventually, zookeeper};
@@ -28,9 +28,9 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
 }
 
 /// The metrics while a client waits for a lock and a queue has items.
-async fn busy_metrics() -> Option<String> {
+async fn busy_metrics() -> String {
     let config = "[thresholds]\nwaiting_s = [1, 3600, 3600]\n[[metric]]\npath = '/busy/**'\n";
-    let fixture = Fixture::start_with(options(), config).await?;
+    let fixture = Fixture::start_with(options(), config).await;
     let client = fixture.client().await;
     create_items(&client, "/busy/queue", "item", 3).await;
     zookeeper::put(&client, "/busy/lock", b"").await;
@@ -39,17 +39,16 @@ async fn busy_metrics() -> Option<String> {
         client.create(&contender, b"", &EPHEMERAL).await.unwrap();
     }
     let console = &fixture.console;
-    let text = eventually("the wait is a finding", TIMEOUT, async || {
+    eventually("the wait is a finding", TIMEOUT, async || {
         let text = console.metrics().await;
         if text.contains("code=\"waiting_long\"") { Ok(text) } else { Err(text) }
     })
-    .await;
-    Some(text)
+    .await
 }
 
 #[tokio::test]
 async fn rules_and_dashboard_use_existing_metrics() {
-    let Some(text) = busy_metrics().await else { return };
+    let text = busy_metrics().await;
     for sample in [
         "zooscope_locks{cluster=\"test\",kind=\"mutex\",state=\"contended\"} 1.0",
         "zooscope_audit_write_failures_total 0",
@@ -69,13 +68,12 @@ async fn rules_and_dashboard_use_existing_metrics() {
 
 #[tokio::test]
 async fn promtool_accepts_metrics_and_rules() {
-    let hint = "install Debian's package `prometheus`";
-    let Some(promtool) = or_skip(find_program("ZOOSCOPE_PROMTOOL", &["promtool"], hint)) else { return };
+    let promtool = require_program("promtool");
     let rules = package_file("../server/packaging/prometheus/zooscope.rules.test.yml");
     let output = Command::new(&promtool).args(["test", "rules"]).arg(rules).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 
-    let Some(text) = busy_metrics().await else { return };
+    let text = busy_metrics().await;
     let mut check = Command::new(&promtool);
     check.args(["check", "metrics"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut check = check.spawn().unwrap();
@@ -85,7 +83,7 @@ async fn promtool_accepts_metrics_and_rules() {
 }
 
 /// Starts a Prometheus with the alert rules, and an Alertmanager that sends deadlocks to a webhook.
-async fn start_monitoring(target: &str, port: u16, webhook_port: u16) -> Option<[Service; 2]> {
+async fn start_monitoring(target: &str, port: u16, webhook_port: u16) -> [Service; 2] {
     let manager_port = unused_port();
     let config = json!({
         "route": {
@@ -101,7 +99,7 @@ async fn start_monitoring(target: &str, port: u16, webhook_port: u16) -> Option<
         "prometheus-alertmanager --config.file=config --storage.path=data --cluster.listen-address= \
          --web.listen-address=127.0.0.1:{manager_port}"
     );
-    let manager = Service::start(&command, &[("config", &config.to_string())])?;
+    let manager = Service::start(&command, &[("config", &config.to_string())]);
     manager.wait_for_port(manager_port).await;
     let config = json!({
         "global": {"scrape_interval": "3s", "evaluation_interval": "3s"},
@@ -112,9 +110,9 @@ async fn start_monitoring(target: &str, port: u16, webhook_port: u16) -> Option<
     let command = format!(
         "prometheus --config.file=config --storage.tsdb.path=data --web.listen-address=127.0.0.1:{port}"
     );
-    let prometheus = Service::start(&command, &[("config", &config.to_string()), ("rules", RULES)])?;
+    let prometheus = Service::start(&command, &[("config", &config.to_string()), ("rules", RULES)]);
     prometheus.wait_for_port(port).await;
-    Some([manager, prometheus])
+    [manager, prometheus]
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,9 +125,9 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     let config = format!(
         "[[metric]]\npath = '/**'\n[[alert]]\nurl = 'http://127.0.0.1:{direct_port}'\ncodes = ['deadlock']"
     );
-    let Some(Fixture { console, zookeeper }) = Fixture::start_with(options(), &config).await else { return };
+    let Fixture { console, zookeeper } = Fixture::start_with(options(), &config).await;
     let port = unused_port();
-    let Some(_services) = start_monitoring(console.address(), port, managed_port).await else { return };
+    let _services = start_monitoring(console.address(), port, managed_port).await;
     let log = ClientLog::to_file(&console.data_dir().join("clients.jsonl")).unwrap();
     let workload = Workload::start(workload::Options::new(zookeeper.connect(), log)).await;
     eventually("the clients deadlock", ALERT_TIMEOUT, async || {

@@ -68,7 +68,7 @@ async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
 
 #[tokio::test]
 async fn mirror_of_100k_znodes_is_live_within_3_seconds() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let connect = fixture.zookeeper.connect();
     let client = fixture.client().await;
     let all = fixture.console.cluster_info().await.info.znodes + 1 + 100 + 100_000;
@@ -99,7 +99,7 @@ async fn mirror_of_100k_znodes_is_live_within_3_seconds() {
 
 #[tokio::test]
 async fn directory_of_100k_children_is_mirrored() {
-    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let server = zookeeper::start(zookeeper::options()).await;
     let connect = server.connect();
     let client = zookeeper::client(&server.connect()).await;
     let prefix = "a-child-with-a-name-as-long-as-that-of-a-lock-contender-";
@@ -121,7 +121,7 @@ async fn directory_of_100k_children_is_mirrored() {
 
 #[tokio::test]
 async fn changes_reach_stream_within_300_ms_and_journal() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/seen/there", b"").await;
     let mut stream = StreamClient::open(&fixture.console).await;
@@ -158,7 +158,7 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
 
 #[tokio::test]
 async fn unreadable_znodes_are_marked() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let connect = fixture.zookeeper.connect();
     let owner = fixture.client().await;
     owner.auth("digest", b"owner:secret").await.unwrap();
@@ -186,7 +186,7 @@ async fn unreadable_znodes_are_marked() {
 
 #[tokio::test]
 async fn chroot_paths_are_relative() {
-    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let server = zookeeper::start(zookeeper::options()).await;
     let connect = server.connect();
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::put(&client, "/team/app/locks", b"").await;

@@ -2,24 +2,21 @@
 
 use std::process::Command;
 
-use harness::requirements::{or_skip, package_file};
+use harness::requirements::{installed, require_file};
 use harness::user::token_config;
 use harness::wait::env_count;
-use harness::write_private_file;
+use harness::{run, write_private_file};
 use serde_json::json;
 
 use crate::auth::start_with_users;
-use crate::packages::run;
 use crate::queue_fixture::{create_items, dead_letter_action};
 
 #[tokio::test]
 async fn responses_match_openapi_document() {
-    let library = package_file("../target/peers/schemathesis");
-    let Some(_) = or_skip(library.metadata().map_err(|_| "schemathesis is missing")) else { return };
-    let Some(fixture) = start_with_users(&token_config("token").replace("'viewer'", "'admin'")).await else {
-        return;
-    };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let library = installed("schemathesis");
+    require_file(&library);
+    let fixture = start_with_users(&token_config("token").replace("'viewer'", "'admin'")).await;
+    let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     let session = kazoo.create_client("a", "Lock", "/lock", json!({})).await;
     kazoo.create_client("b", "Lock", "/lock", json!({})).await;

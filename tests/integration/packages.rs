@@ -5,7 +5,8 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use harness::console::binary;
-use harness::requirements::{is_root, or_skip, package_file, require_program};
+use harness::requirements::{is_root, package_file, require_program};
+use harness::run;
 
 static PACKAGES: LazyLock<PathBuf> = LazyLock::new(|| {
     std::env::var_os("ZOOSCOPE_DIST").map(PathBuf::from).unwrap_or_else(|| {
@@ -15,21 +16,16 @@ static PACKAGES: LazyLock<PathBuf> = LazyLock::new(|| {
     })
 });
 
-pub(crate) fn run(command: &mut Command) {
-    let output = command.output().unwrap();
-    println!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{command:?}");
-}
-
 fn run_script(name: &str, program: &str) {
-    let root = or_skip(is_root().then_some(()).ok_or("it needs root for its namespaces"));
-    if root.and(require_program("buildah")).and(require_program(program)).is_some() {
-        let script = package_file("packages").join(name);
-        run(harness::command("timeout")
-            .args(["--signal=KILL", "300", "bash"])
-            .arg(script)
-            .env("PACKAGES", &*PACKAGES));
-    }
+    assert!(is_root(), "the package tests need root for their namespaces");
+    require_program("buildah");
+    require_program(program);
+
+    let script = package_file("packages").join(name);
+    run(harness::command("timeout")
+        .args(["--signal=KILL", "300", "bash"])
+        .arg(script)
+        .env("PACKAGES", &*PACKAGES));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::queue_fixture::{create_items, dead_letter_action};
 
 #[tokio::test]
 async fn plan_is_bound_to_user_and_executed_once() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     // Separate transactions, so that each item has its own czxid.
@@ -81,7 +81,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
 
 #[tokio::test]
 async fn concurrent_executions_run_plan_once() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/once/queue", "item", 1).await;
@@ -106,7 +106,7 @@ async fn concurrent_executions_run_plan_once() {
 
 #[tokio::test]
 async fn action_limit_covers_all_sessions_of_user() {
-    let Some(fixture) = start_with_users("[limits]\nactions_per_minute = 3\n").await else { return };
+    let fixture = start_with_users("[limits]\nactions_per_minute = 3\n").await;
     let console = &fixture.console;
     create_items(&fixture.client().await, "/pace/queue", "item", 6).await;
     let items = console.sign_in("ann").await.wait_for_items("/pace/queue", 6).await;
@@ -145,7 +145,7 @@ async fn recreate(client: &Client, path: &str) {
 
 #[tokio::test]
 async fn item_changed_before_transaction_is_kept() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     create_items(&client, "/changed/queue", "item", 5).await;
     let items = console.wait_for_items("/changed/queue", 5).await;
@@ -169,7 +169,7 @@ async fn item_changed_before_transaction_is_kept() {
 
 #[tokio::test]
 async fn holder_in_recreated_directory_is_kept() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     let create_holder = async || {
         zookeeper::put(&client, "/again/lock", b"").await;
@@ -199,8 +199,8 @@ async fn holder_in_recreated_directory_is_kept() {
 
 #[tokio::test]
 async fn evict_with_additional_lock_needs_new_review() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     kazoo.connect_client("owner").await;
     for name in ["one", "two"] {

@@ -35,7 +35,7 @@ async fn created_parent_directories_need_permission() {
     let rules = "[[policy]]\npath = '/closed'\ndeny = { operator = ['dead_letter'] }\n\
                  [[dead_letter]]\nqueue = '/made/shut'\nto = '/closed/in/letters'\n\
                  [[dead_letter]]\nqueue = '/made/free'\nto = '/open/in/letters'\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
+    let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
     let ann = fixture.console.sign_in("ann").await;
     let dead_letter = async |queue: &str| {
@@ -57,8 +57,8 @@ async fn policy_rules_restrict_actions_by_path() {
     let rules = "[[policy]]\npath = '/pay/**'\nallow = { admin = ['release'] }\nrequire = { ticket = 'INC-*' }\n\
                  [[policy]]\npath = '/fixed/**'\ndeny = { admin = ['release'] }\n\
                  [[policy]]\npath = '/slow/**'\nrate = '1/1h/user'\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(rules).await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
     let free = hold_lock(&kazoo, &bob, "/free/lock").await;
@@ -137,8 +137,8 @@ async fn policy_rules_restrict_actions_by_path() {
 #[tokio::test]
 async fn approved_action_is_executed_once() {
     let rules = "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(rules).await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let [vic, ann, bob, eve] = console.sign_in_each(["vic", "ann", "bob", "eve"]).await;
     let action = hold_lock(&kazoo, &ann, "/two/lock").await;
@@ -202,8 +202,8 @@ async fn approved_action_is_executed_once() {
 #[tokio::test]
 async fn changed_action_is_not_approved_or_executed() {
     let rules = "[[policy]]\npath = '/two/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(rules).await;
+    let kazoo = fixture.kazoo().await;
     let [ann, bob] = fixture.console.sign_in_each(["ann", "bob"]).await;
     let request_approval = async |path: &str, key: &str| {
         let action = hold_lock(&kazoo, &ann, path).await;
@@ -242,8 +242,8 @@ async fn wait_until_changed(user: &ApiClient, approval_id: &str) {
 
 #[tokio::test]
 async fn freeze_survives_restart() {
-    let Some(mut fixture) = start_with_users("").await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let mut fixture = start_with_users("").await;
+    let kazoo = fixture.kazoo().await;
     let ann = fixture.console.sign_in("ann").await;
     let action = hold_lock(&kazoo, &ann, "/cold/lock").await;
     let plan = ann.plan(&action).await.unwrap();
@@ -265,8 +265,8 @@ async fn freeze_survives_restart() {
 #[tokio::test]
 async fn old_sign_in_requires_step_up() {
     let rules = "[[policy]]\npath = '/up/**'\nrequire = { step_up = '10s' }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(rules).await;
+    let kazoo = fixture.kazoo().await;
     let ann = fixture.console.sign_in("ann").await;
     let action = hold_lock(&kazoo, &ann, "/up/lock").await;
     let plan = plan_with_requirements(&ann, &action).await;
@@ -285,7 +285,7 @@ async fn old_sign_in_requires_step_up() {
 async fn restore_can_require_approval() {
     let rules = "[[policy]]\npath = '/two/**'\nactions = ['restore']\nrequire = { approvals = 1 }\n\
                  [[policy]]\npath = '/two/**'\nallow = { operator = ['delete', 'restore'] }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
+    let fixture = start_with_users(rules).await;
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/two/queue", "item", 2).await;
@@ -313,7 +313,7 @@ async fn restore_can_require_approval() {
 async fn denial_applies_to_actions_without_path() {
     let rules =
         "[[policy]]\npath = '/**'\ndeny = { operator = ['freeze', 'approve'], admin = ['read_audit'] }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
+    let fixture = start_with_users(rules).await;
     let console = &fixture.console;
     let [eve, bob] = console.sign_in_each(["eve", "bob"]).await;
     let freeze = json!({"on": true, "reason": "an incident"});

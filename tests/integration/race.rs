@@ -101,8 +101,8 @@ async fn recreate_contender(client: Client, stop: Arc<AtomicBool>, directory: St
 
 #[tokio::test]
 async fn release_deletes_only_planned_znodes() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let (Some(kazoo), Some(curator)) = (fixture.kazoo().await, fixture.curator().await) else { return };
+    let fixture = Fixture::start().await;
+    let (kazoo, curator) = (fixture.kazoo().await, fixture.curator().await);
     let real = [
         (&kazoo, "Lock", "/race/kazoo-lock"),
         (&kazoo, "Semaphore", "/race/kazoo-semaphore"),

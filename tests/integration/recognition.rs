@@ -9,9 +9,9 @@ use crate::lock_fixture::matching_lock;
 
 #[tokio::test]
 async fn unknown_lock_is_found_by_its_watches() {
-    let Some(fixture) = Fixture::start().await else { return };
-    let Some(killed) = fixture.kazoo().await else { return };
-    let Some(peer) = fixture.kazoo().await else { return };
+    let fixture = Fixture::start().await;
+    let killed = fixture.kazoo().await;
+    let peer = fixture.kazoo().await;
     let (console, path) = (&fixture.console, "/rust/app");
     let observer = fixture.client().await;
     for (index, name) in ["first", "second", "third", "fourth"].into_iter().enumerate() {
@@ -42,7 +42,7 @@ async fn unknown_lock_is_found_by_its_watches() {
 
 #[tokio::test]
 async fn zookeeper_client_lock_is_recognised() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (first, second) = (fixture.client().await, fixture.client().await);
     zookeeper::put(&first, "/z/lock", b"").await;
     let options = || LockOptions::new(Acls::anyone_all());

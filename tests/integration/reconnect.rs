@@ -65,7 +65,7 @@ async fn journal_gaps(console: &Console) -> Vec<String> {
 
 #[tokio::test]
 async fn killed_server_is_mirrored_again() {
-    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/still", "n", 2_000, b"x").await;
     zookeeper::put(&client, "/load", b"").await;
@@ -106,7 +106,7 @@ async fn kill_under_load(fixture: &mut Fixture) {
 
 #[tokio::test]
 async fn new_session_streams_only_differences() {
-    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let server = zookeeper::start(zookeeper::options()).await;
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::create_children(&client, "/kept", "n", 500, b"x").await;
     let proxy = Proxy::start(&server.connect()).await;
@@ -144,7 +144,7 @@ async fn new_session_streams_only_differences() {
 
 #[tokio::test]
 async fn flapping_connection_loses_no_changes() {
-    let Some((fixture, proxy)) = Fixture::start_behind_proxy("").await else { return };
+    let (fixture, proxy) = Fixture::start_behind_proxy("").await;
     let client = fixture.client().await;
     let console = &fixture.console;
     for n in 0..10 {
@@ -160,7 +160,7 @@ async fn flapping_connection_loses_no_changes() {
 
 #[tokio::test]
 async fn unresponsive_server_makes_mirror_stale() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     fixture.zookeeper.pause().unwrap();
     let paused_at = Instant::now();
     wait_for_status(&fixture.console, Duration::from_secs(15), |status| status == ClusterStatus::Stale).await;
@@ -172,7 +172,7 @@ async fn unresponsive_server_makes_mirror_stale() {
 
 #[tokio::test]
 async fn invalid_reply_length_ends_session() {
-    let Some(server) = zookeeper::start(zookeeper::options()).await else { return };
+    let server = zookeeper::start(zookeeper::options()).await;
     let connect = server.connect();
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::create_children(&client, "/sound", "n", 500, b"x").await;

@@ -13,19 +13,19 @@ use crate::lock_fixture::{LockFixture, clause_codes, matching_lock, release_acti
 
 #[tokio::test]
 async fn released_mutex_passes_down_its_queue() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     fixture.force_release_down_the_queue("/freed/mutex", "InterProcessMutex").await;
 }
 
 #[tokio::test]
 async fn released_readers_admit_waiting_writer() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     fixture.force_release_readers_and_writers().await;
 }
 
 #[tokio::test]
 async fn released_semaphore_lease_passes_to_next() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     for (path, kind, leases) in [
         ("/freed/semaphore", "InterProcessSemaphoreV2", 2),
         ("/freed/semaphore-mutex", "InterProcessSemaphoreMutex", 1),
@@ -54,7 +54,7 @@ async fn released_semaphore_lease_passes_to_next() {
 
 #[tokio::test]
 async fn released_election_has_second_leader() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     for (path, kind) in [("/freed/latch", "LeaderLatch"), ("/freed/selector", "LeaderSelector")] {
         let names = fixture.queue_contenders(path, &[kind; 3], json!({})).await;
         fixture.verified_lock(path).await;
@@ -70,7 +70,7 @@ async fn released_election_has_second_leader() {
 
 #[tokio::test]
 async fn evict_releases_multi_lock_at_all_paths() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let paths = ["/freed/multi/a", "/freed/multi/b"];
     let names = fixture
         .create_contenders("/freed/multi", &["InterProcessMultiLock"; 2], json!({"paths": paths}))
@@ -118,7 +118,7 @@ async fn create_holder_and_waiter(fixture: &LockFixture, path: &str, holder: Val
 
 #[tokio::test]
 async fn revocable_holder_releases_when_asked() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/asked/listens";
     let (_, names) =
         create_holder_and_waiter(fixture, path, json!({"revocable": true, "releases_on_request": true}))
@@ -147,7 +147,7 @@ async fn revocable_holder_releases_when_asked() {
 
 #[tokio::test]
 async fn ignored_revocation_is_reported() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/asked/stubborn";
     let (lock, names) = create_holder_and_waiter(fixture, path, json!({"revocable": true})).await;
     let start = Instant::now();
@@ -163,7 +163,7 @@ async fn ignored_revocation_is_reported() {
 
 #[tokio::test]
 async fn non_revocable_holder_is_not_asked() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     // By default Curator writes the client's address as data.
     create_holder_and_waiter(fixture, "/asked/plain", json!({})).await;
     let revoke = remedy(fixture, "/asked/plain", RemedyKind::Revoke).await;

@@ -9,19 +9,19 @@ use crate::lock_fixture::{clause_codes, matching_lock, release_action};
 
 #[tokio::test]
 async fn released_lock_passes_down_its_queue() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     fixture.force_release_down_the_queue("/freed/lock", "Lock").await;
 }
 
 #[tokio::test]
 async fn released_readers_admit_waiting_writer() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     fixture.force_release_readers_and_writers().await;
 }
 
 #[tokio::test]
 async fn released_semaphore_lease_passes_to_next() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/freed/semaphore";
     let names = fixture.create_contenders(path, &["Semaphore"; 4], json!({"leases": 2})).await;
     for name in &names[..2] {
@@ -50,7 +50,7 @@ async fn released_semaphore_lease_passes_to_next() {
 
 #[tokio::test]
 async fn released_election_has_second_leader() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let path = "/freed/election";
     let names = fixture.queue_contenders(path, &["Election"; 3], json!({})).await;
     fixture.force_release(path, 0).await;
@@ -62,7 +62,7 @@ async fn released_election_has_second_leader() {
 
 #[tokio::test]
 async fn released_lease_passes_to_next_request() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let peer = &fixture.peer;
     for (path, kind, lock_path) in [
         ("/freed/lease", "NonBlockingLease", "/freed/lease"),
@@ -88,7 +88,7 @@ async fn released_lease_passes_to_next_request() {
 
 #[tokio::test]
 async fn orphaned_persistent_lock_is_released() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/freed/persistent", &fixture.peer);
     for (name, ephemeral) in [("freed-persistent", false), ("freed-waiter", true)] {
         peer.create_client(name, "Lock", path, json!({"ephemeral": ephemeral})).await;
@@ -105,9 +105,9 @@ async fn orphaned_persistent_lock_is_released() {
 
 #[tokio::test]
 async fn orphaned_semaphore_lease_is_released() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let (path, peer) = ("/freed/persistent-semaphore", &fixture.peer);
-    let Some(killed) = fixture.base.kazoo().await else { return };
+    let killed = fixture.base.kazoo().await;
     for (peer, name) in [(&killed, "m0"), (peer, "m1"), (peer, "m2"), (peer, "m3"), (peer, "m4")] {
         peer.create_client(name, "PersistentSemaphore", path, json!({"leases": 2})).await;
     }
@@ -148,7 +148,7 @@ async fn orphaned_semaphore_lease_is_released() {
 
 #[tokio::test]
 async fn evict_releases_all_locks_of_session() {
-    let Some(fixture) = fixture().await else { return };
+    let fixture = fixture().await;
     let peer = &fixture.peer;
     peer.connect_client("holder").await;
     let kinds = ["Lock", "WriteLock", "Semaphore", "Election"];

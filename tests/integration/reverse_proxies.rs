@@ -107,7 +107,7 @@ impl Site {
 #[tokio::test]
 async fn nginx_example_works() {
     let mut site = Site::start_with_password().await;
-    let Some(nginx) = start_nginx(&example("nginx.conf", &site.replacements)) else { return };
+    let nginx = start_nginx(&example("nginx.conf", &site.replacements));
     nginx.wait_for_port(site.port).await;
     site.sign_in().await;
     site.assert_operator_can_work().await;
@@ -120,7 +120,7 @@ async fn caddy_example_works() {
         "{{\nadmin off\nauto_https disable_redirects\n}}\n{}",
         example("Caddyfile", &site.replacements)
     );
-    let Some(caddy) = Service::start("caddy run", &[("Caddyfile", &config)]) else { return };
+    let caddy = Service::start("caddy run", &[("Caddyfile", &config)]);
     caddy.wait_for_port(site.port).await;
     site.sign_in().await;
     site.assert_operator_can_work().await;
@@ -142,12 +142,9 @@ async fn oauth2_proxy_example_works() {
     ]);
     let command =
         format!("oauth2-proxy --config config --client-secret {CLIENT_SECRET} --cookie-secret {secret}");
-    let Some(proxy) =
-        Service::start(&command, &[("config", &example("oauth2/oauth2-proxy.cfg", &site.replacements))])
-    else {
-        return;
-    };
-    let Some(nginx) = start_nginx(&example("oauth2/nginx.conf", &site.replacements)) else { return };
+    let proxy =
+        Service::start(&command, &[("config", &example("oauth2/oauth2-proxy.cfg", &site.replacements))]);
+    let nginx = start_nginx(&example("oauth2/nginx.conf", &site.replacements));
     proxy.wait_for_port(port).await;
     nginx.wait_for_port(site.port).await;
 

@@ -146,7 +146,7 @@ async fn request(user: &ApiClient, method: &str, path: &str, body: &Value) -> (u
 
 #[tokio::test]
 async fn routes_enforce_roles() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let table = access_table();
     let routes = routes();
@@ -193,7 +193,7 @@ async fn routes_enforce_roles() {
 
 #[tokio::test]
 async fn get_requests_change_nothing() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     let bob = console.sign_in("bob").await;
@@ -273,7 +273,7 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
 
 #[tokio::test]
 async fn frozen_or_read_only_console_writes_nothing() {
-    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut fixture = Fixture::start().await;
     let client = fixture.client().await;
     create_items(&client, "/off/queue", "item", 3).await;
     let items = fixture.console.wait_for_items("/off/queue", 3).await;

@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use harness::requirements::or_skip;
+use harness::requirements::require;
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
 use harness::scale::{caches, latency, many_browsers, memory, rescan, scan, scan_impact, write_rate};
 use harness::{Fixture, eventually};
 
 const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
 
-async fn start_seeded_zookeeper(directories: usize, znodes_per_directory: usize) -> Option<SeededZooKeeper> {
-    or_skip(SeededZooKeeper::start(TreeSize { directories, znodes_per_directory, data_bytes: 64 }, 512).await)
+async fn start_seeded_zookeeper(directories: usize, znodes_per_directory: usize) -> SeededZooKeeper {
+    require(SeededZooKeeper::start(TreeSize { directories, znodes_per_directory, data_bytes: 64 }, 512).await)
 }
 
 #[tokio::test]
 async fn rescan_streams_only_differences() {
-    let Some(seeded) = start_seeded_zookeeper(20, 300).await else { return };
+    let seeded = start_seeded_zookeeper(20, 300).await;
     let rescanned = rescan::measure(&seeded, SCAN_TIMEOUT).await;
     assert_eq!(rescanned.reported_differences, Some(rescan::EXPECTED_DIFFERENCES), "{rescanned:?}");
     let frames = |frames: &[usize], expected: usize| frames.iter().all(|frames| *frames == expected);
@@ -25,9 +25,9 @@ async fn rescan_streams_only_differences() {
 
 #[tokio::test]
 async fn memory_is_freed_when_tree_shrinks() {
-    let Some(seeded) = start_seeded_zookeeper(60, 2_500).await else { return };
+    let seeded = start_seeded_zookeeper(60, 2_500).await;
     let console = seeded.console(Budget::Default).await;
-    let Some(empty) = console.resident_kib() else { return };
+    let empty = console.resident_kib().expect("the system reports the memory of a process");
     console.wait_until_live(SCAN_TIMEOUT).await;
     let full = memory::wait_until_stable(&console, SCAN_TIMEOUT).await.unwrap_or_default() / 1_024;
     seeded.delete_all_but(10).await;
@@ -42,7 +42,7 @@ async fn memory_is_freed_when_tree_shrinks() {
 
 #[tokio::test]
 async fn change_reaches_stream_soon_after_watch() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let period = Duration::from_millis(10);
     let result = latency::measure(&fixture.zookeeper.connect(), &fixture.console, 200, period).await;
     assert_eq!((result.frame.count(), result.watch.count()), (200, 200));
@@ -56,7 +56,7 @@ async fn change_reaches_stream_soon_after_watch() {
 
 #[tokio::test]
 async fn mirror_follows_maximum_write_rate() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let result =
         write_rate::measure(&fixture.zookeeper.connect(), &fixture.console, Duration::from_secs(6)).await;
     assert!(result.per_second > 100.0, "{result:?}");
@@ -65,7 +65,7 @@ async fn mirror_follows_maximum_write_rate() {
 
 #[tokio::test]
 async fn stalled_browser_does_not_slow_others() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let span = Duration::from_secs(6);
     let result = many_browsers::measure(&fixture.zookeeper.connect(), &fixture.console, 60, 300, span).await;
     assert!(result.converged_after.is_some(), "{} of 60 are correct: {result:?}", result.correct_browsers);
@@ -75,7 +75,7 @@ async fn stalled_browser_does_not_slow_others() {
 
 #[tokio::test]
 async fn idle_server_is_read_faster_than_configured() {
-    let Some(seeded) = start_seeded_zookeeper(20, 1_000).await else { return };
+    let seeded = start_seeded_zookeeper(20, 1_000).await;
     // At the configured rate this takes 30 s.
     let scanned = scan::measure(&seeded, Budget::Low, SCAN_TIMEOUT).await;
     assert!(scanned.scan_duration < Duration::from_secs(15), "{:?}", scanned.scan_duration);
@@ -83,7 +83,7 @@ async fn idle_server_is_read_faster_than_configured() {
 
 #[tokio::test]
 async fn scan_does_not_block_other_clients() {
-    let Some(seeded) = start_seeded_zookeeper(20, 1_000).await else { return };
+    let seeded = start_seeded_zookeeper(20, 1_000).await;
     let result = scan_impact::measure(&seeded, Duration::from_secs(2)).await;
     let (baseline, during_scan) = (result.without_console.writes, result.during_scan.writes);
     assert!(
@@ -101,10 +101,10 @@ async fn scan_does_not_block_other_clients() {
 
 #[tokio::test]
 async fn library_caches_match_mirror() {
-    let Some(seeded) = start_seeded_zookeeper(5, 200).await else { return };
+    let seeded = start_seeded_zookeeper(5, 200).await;
     let connect = seeded.zookeeper.connect();
-    let Some(curator) = or_skip(caches::time_curator_cache(&connect, ROOT).await) else { return };
-    let Some(kazoo) = or_skip(caches::time_kazoo_cache(&connect, ROOT).await) else { return };
+    let curator = require(caches::time_curator_cache(&connect, ROOT).await);
+    let kazoo = require(caches::time_kazoo_cache(&connect, ROOT).await);
     assert_eq!((curator.znodes, kazoo.znodes), (1_006, 1_006));
     let scanned = scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await;
     assert!(scanned.scan_duration < scanned.since_start, "{scanned:?}");

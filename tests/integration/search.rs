@@ -22,7 +22,7 @@ fn paths(page: &SearchPage) -> Vec<&str> {
 
 #[tokio::test]
 async fn znodes_are_found_by_name_and_data() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     zookeeper::put(&client, "/config/billing", b"{\"max_batch\": 500}").await;
     zookeeper::put(&client, "/config/max_batch-docs", b"").await;
@@ -56,7 +56,7 @@ async fn znodes_are_found_by_name_and_data() {
 
 #[tokio::test]
 async fn search_reveals_no_hidden_or_masked_znode() {
-    let Some(fixture) = start_with_users(RULES).await else { return };
+    let fixture = start_with_users(RULES).await;
     let client = fixture.client().await;
     for path in ["/hidden/a", "/masked/a", "/open/a"] {
         zookeeper::put(&client, path, b"canary").await;
@@ -93,7 +93,7 @@ async fn search_all_data(user: &ApiClient) -> SearchPage {
 
 #[tokio::test]
 async fn large_data_is_searched_on_request() {
-    let Some(fixture) = start_with_users(RULES).await else { return };
+    let fixture = start_with_users(RULES).await;
     let client = fixture.client().await;
     let filler = [b'x'; 100_000];
     for path in ["/hidden/a", "/masked/a", "/open/a"] {
@@ -116,7 +116,7 @@ async fn large_data_is_searched_on_request() {
 
 #[tokio::test]
 async fn search_is_limited() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let vic = fixture.console.sign_in("vic").await;
     for (query, reason) in [
         ("a size:many", "character 3"),

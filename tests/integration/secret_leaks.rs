@@ -13,7 +13,7 @@ use crate::queue_fixture::{create_items, dead_letter_action};
 #[tokio::test]
 async fn secrets_never_leak_even_after_panic() {
     let token = "zst-canary-token-0123456789abcdef012345";
-    let Some(mut fixture) = start_with_users(&token_config(token)).await else { return };
+    let mut fixture = start_with_users(&token_config(token)).await;
     let client = fixture.client().await;
     create_items(&client, "/canaries/queue", "item", 4).await;
     let mut replies = Vec::new();

@@ -3,9 +3,8 @@
 use std::time::{Duration, Instant};
 
 use harness::console::CLUSTER;
-use harness::zookeeper::{
-    self, EPHEMERAL_SEQUENTIAL, Ensemble, Options, PrivateZooKeeper, create_sequential, options,
-};
+use harness::ensemble::Ensemble;
+use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, PrivateZooKeeper, create_sequential, options};
 use harness::{Console, HTTP, Peer, TIMEOUT, encode_query, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
@@ -77,7 +76,7 @@ async fn create_holder(peer: &Peer, client: &str, path: &str, timeout: Duration)
 }
 
 async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooKeeper, kind: SourceKind) {
-    let Some(peer) = Peer::kazoo(&zookeeper.connect()).await else { return };
+    let peer = Peer::kazoo(&zookeeper.connect()).await;
     let path = format!("/who-{}", zookeeper.port());
     let id = create_holder(&peer, "worker", &path, Duration::from_secs(4)).await;
     let (client_address, server) = socket_addresses(&peer, "worker").await;
@@ -116,7 +115,7 @@ async fn assert_client_matches_socket(console: &Console, zookeeper: &PrivateZooK
 
 #[tokio::test]
 async fn four_letter_words_report_client_address() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let zookeeper = zookeeper::start(options()).await;
     assert_four_letter_words_match_socket(&zookeeper).await;
 }
 
@@ -133,7 +132,7 @@ async fn ipv6_server_reports_client_address() {
 
 /// First with the AdminServer, then without.
 async fn assert_sources_match_socket(options: Options) {
-    let Some(zookeeper) = zookeeper::start(Options { admin_server: true, ..options }).await else { return };
+    let zookeeper = zookeeper::start(Options { admin_server: true, ..options }).await;
     wait_for_admin_server(&zookeeper).await;
     let by_admin = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     assert_client_matches_socket(&by_admin, &zookeeper, SourceKind::AdminServer).await;
@@ -149,14 +148,8 @@ async fn assert_four_letter_words_match_socket(zookeeper: &PrivateZooKeeper) {
 #[tokio::test]
 async fn lost_client_expires_when_predicted() {
     let extra = vec!["maxSessionTimeout=30000".to_owned()];
-    let Some(zookeeper) = zookeeper::start(Options { admin_server: true, extra, ..options() }).await else {
-        return;
-    };
-    let (Some(paused), Some(killed)) =
-        (Peer::kazoo(&zookeeper.connect()).await, Peer::kazoo(&zookeeper.connect()).await)
-    else {
-        return;
-    };
+    let zookeeper = zookeeper::start(Options { admin_server: true, extra, ..options() }).await;
+    let (paused, killed) = (Peer::kazoo(&zookeeper.connect()).await, Peer::kazoo(&zookeeper.connect()).await);
     wait_for_admin_server(&zookeeper).await;
     let console = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     // The console has to measure the clock difference first.
@@ -211,8 +204,8 @@ async fn lost_client_expires_when_predicted() {
 #[tokio::test]
 async fn disabled_commands_are_explained() {
     let extra = vec!["4lw.commands.whitelist=srvr".to_owned()];
-    let Some(zookeeper) = zookeeper::start(Options { extra, ..options() }).await else { return };
-    let Some(peer) = Peer::kazoo(&zookeeper.connect()).await else { return };
+    let zookeeper = zookeeper::start(Options { extra, ..options() }).await;
+    let peer = Peer::kazoo(&zookeeper.connect()).await;
     let console = start_console(&zookeeper.connect(), "off").await;
     let id = create_holder(&peer, "worker", "/quiet", Duration::from_secs(4)).await;
     let (detail, problem) = eventually("an explanation is shown", TIMEOUT, async || {
@@ -231,10 +224,8 @@ async fn disabled_commands_are_explained() {
 
 #[tokio::test]
 async fn admin_server_of_another_server_is_ignored() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
-    let Some(other) = zookeeper::start(Options { admin_server: true, ..options() }).await else {
-        return;
-    };
+    let zookeeper = zookeeper::start(options()).await;
+    let other = zookeeper::start(Options { admin_server: true, ..options() }).await;
     // Both servers have the same host, and therefore the same AdminServer URL.
     wait_for_admin_server(&other).await;
     let connect = format!("{},{}", zookeeper.connect(), other.connect());
@@ -254,7 +245,7 @@ async fn admin_server_of_another_server_is_ignored() {
 
 #[tokio::test]
 async fn servers_are_queried_only_on_demand() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let zookeeper = zookeeper::start(options()).await;
     let console = start_console(&zookeeper.connect(), "off").await;
     let request_count = async || {
         let text = console.metrics().await;
@@ -274,8 +265,8 @@ async fn servers_are_queried_only_on_demand() {
 
 #[tokio::test]
 async fn waiter_without_watch_is_reported() {
-    let Some(zookeeper) = zookeeper::start(Options { admin_server: true, ..options() }).await else { return };
-    let Some(peer) = Peer::kazoo(&zookeeper.connect()).await else { return };
+    let zookeeper = zookeeper::start(Options { admin_server: true, ..options() }).await;
+    let peer = Peer::kazoo(&zookeeper.connect()).await;
     wait_for_admin_server(&zookeeper).await;
     for admin in [admin_url(&zookeeper), "off".to_owned()] {
         let console = start_console(&zookeeper.connect(), &admin).await;
@@ -305,9 +296,7 @@ async fn waiter_without_watch_is_reported() {
 
 #[tokio::test]
 async fn sessions_of_all_servers_are_merged() {
-    let Some(ensemble) = Ensemble::start(Options { admin_server: true, ..Ensemble::options() }).await else {
-        return;
-    };
+    let ensemble = Ensemble::start(Options { admin_server: true, ..Ensemble::options() }).await;
     for server in &ensemble.servers {
         wait_for_admin_server(server).await;
     }
@@ -316,7 +305,7 @@ async fn sessions_of_all_servers_are_merged() {
         let console = start_console(&ensemble.connect(), admin).await;
         let mut holders = Vec::new();
         for (index, server) in ensemble.servers.iter().enumerate() {
-            let Some(peer) = Peer::kazoo(&server.connect()).await else { return };
+            let peer = Peer::kazoo(&server.connect()).await;
             let path = format!("/ensemble/{kind:?}-{index}");
             let id = create_holder(&peer, "worker", &path, SESSION_LIFETIME).await;
             let (client_address, server_address) = socket_addresses(&peer, "worker").await;
@@ -393,7 +382,7 @@ async fn assert_hanging_server_is_skipped(
 
 #[tokio::test]
 async fn invalid_session_queries_are_refused() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let zookeeper = zookeeper::start(options()).await;
     let console = start_console(&zookeeper.connect(), "off").await;
     for (path, status) in [
         ("sessions?limit=0", 400),

@@ -95,13 +95,13 @@ async fn unreachable_zookeeper_is_shown_and_retried() {
     let warnings: Vec<_> = log.lines().filter(|line| line.contains("WARN")).collect();
     assert!(warnings.len() == 1 && warnings[0].contains(&port.to_string()), "{log}");
     let options = Options { port: Some(port), ..options() };
-    let Some(_zookeeper) = zookeeper::start(options).await else { return };
+    let _zookeeper = zookeeper::start(options).await;
     console.wait_until_live(Duration::from_secs(30)).await;
 }
 
 #[tokio::test]
 async fn console_acts_while_first_server_is_down() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let zookeeper = zookeeper::start(options()).await;
     let console = Console::start_live(&format!("127.0.0.1:1,{}", zookeeper.connect())).await;
     console.execute_action(&create("/created", CreateMode::Persistent)).await;
     let client = zookeeper::client(&zookeeper.connect()).await;
@@ -110,7 +110,7 @@ async fn console_acts_while_first_server_is_down() {
 
 #[tokio::test]
 async fn clusters_are_mirrored_independently() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let zookeeper = zookeeper::start(options()).await;
     let (alive, dead) = (format!("test={}", zookeeper.connect()), "dead=127.0.0.1:1".to_owned());
     let console = Console::start_with(&[&alive, &dead], &[]).await;
     console.wait_until_live(TIMEOUT).await;
@@ -127,7 +127,7 @@ async fn clusters_are_mirrored_independently() {
 
 #[tokio::test]
 async fn console_acts_without_privileges() {
-    let Some(zookeeper) = zookeeper::start(options()).await else { return };
+    let zookeeper = zookeeper::start(options()).await;
     let console = Console::start_sandboxed(&zookeeper.connect()).await;
     console.wait_until_live(TIMEOUT).await;
     let read_proc = |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();

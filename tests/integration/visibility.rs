@@ -31,8 +31,8 @@ fn find_leak(text: &str) -> Option<&'static str> {
 
 #[tokio::test]
 async fn hidden_and_masked_znodes_are_never_revealed() {
-    let Some(fixture) = start_with_users(RULES).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(RULES).await;
+    let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
     let client = fixture.client().await;
     for (name, path) in [("canary-1", "/hidden/lock"), ("canary-2", "/masked/lock"), ("plain", "/open/lock")]
@@ -223,8 +223,8 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
 #[tokio::test]
 async fn plan_hides_masked_data() {
     let rules = "[[mask]]\npath = '/masked/**'\nunless = 'admin'\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
-    let Some(kazoo) = fixture.kazoo().await else { return };
+    let fixture = start_with_users(rules).await;
+    let kazoo = fixture.kazoo().await;
     for name in ["canary-1", "canary-2"] {
         kazoo.create_client(name, "Lock", "/masked/lock", json!({"identifier": name})).await;
     }
@@ -254,7 +254,7 @@ async fn plan_hides_masked_data() {
 async fn refusals_do_not_name_hidden_znodes() {
     let rules = "[[policy]]\npath = '/hidden/**'\ndeny = { operator = ['view'] }\n\
                  [[policy]]\npath = '/open/lock/*canary*'\ndeny = { operator = ['view'] }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
+    let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
     // Two locks of Curator, held by the same session.
     for lock in ["/hidden/lock", "/open/lock"] {
@@ -295,7 +295,7 @@ async fn recipes_and_permissions_do_not_reveal_hidden_paths() {
                  [[policy]]\npath = '/open/queue/*1'\ndeny = { operator = ['view'] }\n\
                  [[mask]]\npath = '/masked/**'\nunless = 'admin'\n\
                  [[recipe]]\nname = 'teams'\npath = '/hidden/*'\nkind = 'group'\nmembers = '.*'\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
+    let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
     for (path, data) in
         [("/hidden/team/member", "canary"), ("/masked/team/member", "canary"), ("/open/team/member", "plain")]
@@ -350,7 +350,7 @@ async fn dead_letters_are_protected_like_their_queue() {
                  [[mask]]\npath = '/jobs/masked/**'\nunless = 'operator'\n\
                  [[mask]]\npath = '/jobs/elsewhere/**'\nunless = 'operator'\n\
                  [[dead_letter]]\nqueue = '/jobs/elsewhere'\nto = '/letters'\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
+    let fixture = start_with_users(rules).await;
     let client = fixture.client().await;
     let [vic, ann] = fixture.console.sign_in_each(["vic", "ann"]).await;
     let mut letters = Vec::new();
@@ -399,7 +399,7 @@ async fn requeue_all(user: &ApiClient, queue: &str) -> String {
 
 #[tokio::test]
 async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
-    let Some(fixture) = start_with_users(ACTION_RULES).await else { return };
+    let fixture = start_with_users(ACTION_RULES).await;
     let console = &fixture.console;
     let client = fixture.client().await;
     for queue in ["/hidden/queue", "/part/queue", "/hidden/other", "/later/queue"] {
@@ -453,7 +453,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
 
 #[tokio::test]
 async fn own_actions_are_redacted_by_later_rules() {
-    let Some(fixture) = start_with_users(ACTION_RULES).await else { return };
+    let fixture = start_with_users(ACTION_RULES).await;
     let console = &fixture.console;
     let client = fixture.client().await;
     for queue in ["/open/queue", "/open/masked"] {
@@ -485,7 +485,7 @@ async fn own_actions_are_redacted_by_later_rules() {
 
 #[tokio::test]
 async fn only_admins_see_password_hashes_in_acls() {
-    let Some(fixture) = start_with_users("").await else { return };
+    let fixture = start_with_users("").await;
     let client = fixture.client().await;
     // The hash allows an offline search for the password.
     let app = AuthId::new("digest", "app:aGFzaC1vZi1hLXBhc3N3b3Jk");
@@ -504,7 +504,7 @@ async fn only_admins_see_password_hashes_in_acls() {
 #[tokio::test]
 async fn restricted_user_costs_no_more_than_others() {
     let rules = "[[policy]]\npath = '/many/hidden-*'\ndeny = { viewer = ['view'] }\n";
-    let Some(fixture) = start_with_users(rules).await else { return };
+    let fixture = start_with_users(rules).await;
     let console = &fixture.console;
     let client = fixture.client().await;
     zookeeper::create_children(&client, "/many", "file-", 20_000, b"").await;

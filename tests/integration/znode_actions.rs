@@ -79,7 +79,7 @@ async fn wait_for_tree(console: &Console, path: &str, znodes: usize) -> Target {
 #[tokio::test]
 async fn second_editor_never_overwrites_the_first() {
     let rules = "[[policy]]\npath = '/app/**'\nallow = { operator = ['restore', 'set_data'] }\n";
-    let Some(fixture) = Fixture::start_with_users("", rules, "").await else { return };
+    let fixture = Fixture::start_with_users("", rules, "").await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/app/config", b"old").await;
     let [admin, operator] = fixture.console.sign_in_each(["bob", "ann"]).await;
@@ -106,7 +106,7 @@ async fn second_editor_never_overwrites_the_first() {
 
 #[tokio::test]
 async fn lost_update_is_not_reported_as_success() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     zookeeper::put(&client, "/app/config", b"old").await;
     let target = console.wait_for_target("/app/config").await;
@@ -120,7 +120,7 @@ async fn lost_update_is_not_reported_as_success() {
 
 #[tokio::test]
 async fn large_data_is_replaced_and_restored() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     zookeeper::put(&client, "/app/blob", &vec![1; 900_000]).await;
     let target = console.wait_for_target("/app/blob").await;
@@ -139,7 +139,7 @@ async fn large_data_is_replaced_and_restored() {
 async fn znode_is_created_with_parents_and_their_acl() {
     let extra = vec!["extendedTypesEnabled=true".to_owned()];
     let options = Options { extra, ..zookeeper::options() };
-    let Some(fixture) = Fixture::start_with(options, "").await else { return };
+    let fixture = Fixture::start_with(options, "").await;
     let (console, client) = (&fixture.console, fixture.client().await);
     client.mkdir("/app/a", &PERSISTENT).await.unwrap();
     let acl = [
@@ -166,7 +166,7 @@ async fn znode_is_created_with_parents_and_their_acl() {
 
 #[tokio::test]
 async fn subtree_is_deleted_only_as_reviewed() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     for path in ["/app/tree/a/1", "/app/tree/a/2", "/app/tree/b"] {
         zookeeper::put(&client, path, path.as_bytes()).await;
@@ -200,7 +200,7 @@ async fn subtree_is_deleted_only_as_reviewed() {
 
 #[tokio::test]
 async fn large_subtree_is_deleted_and_restored_in_batches() {
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     for directory in 0..25 {
         client.mkdir(&format!("/app/large/{directory}"), &PERSISTENT).await.unwrap();
@@ -234,7 +234,7 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
 async fn large_subtree_is_deleted_and_restored() {
     let znodes = env_count("ZOOSCOPE_SUBTREE", 20_000) as usize;
     const MAX_PLANNING_TIME: Duration = Duration::from_secs(20);
-    let Some(fixture) = Fixture::start().await else { return };
+    let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     let all = console.cluster_info().await.info.znodes + znodes as u64;
     zookeeper::create_children(&client, "/huge", "n", znodes - 1, b"data").await;
@@ -284,7 +284,7 @@ async fn policy_decides_who_changes_znodes() {
                  [[policy]]\npath = '/open/tree/hidden'\ndeny = { operator = ['view'] }\n\
                  [[policy]]\npath = '/brokers/**'\nallow = { admin = ['delete'] }\n\
                  [[mask]]\npath = '/open/secret'\nunless = 'admin'\n";
-    let Some(fixture) = Fixture::start_with_users("", rules, "").await else { return };
+    let fixture = Fixture::start_with_users("", rules, "").await;
     let client = fixture.client().await;
     let open = ["/open/config", "/open/secret", "/open/tree/hidden"];
     for path in open.into_iter().chain(["/closed/config", "/kafka/brokers/ids", "/brokers/ids"]) {

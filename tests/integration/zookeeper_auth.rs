@@ -52,7 +52,7 @@ async fn auth_id(connect: &str, user: &str, password: &str) -> AuthId {
 
 #[tokio::test]
 async fn mirror_reads_and_actor_acts() {
-    let Some(server) = zookeeper::start(options()).await else { return };
+    let server = zookeeper::start(options()).await;
     let connect = server.connect();
     let (mirror_id, actor_id) = (
         auth_id(&connect, "mirror", MIRROR_PASSWORD).await,
@@ -126,7 +126,7 @@ async fn mirror_reads_and_actor_acts() {
 
 #[tokio::test]
 async fn denied_actor_does_not_fall_back_to_mirror() {
-    let Some(server) = zookeeper::start(options()).await else { return };
+    let server = zookeeper::start(options()).await;
     let connect = server.connect();
     let mirror = auth_id(&connect, "mirror", MIRROR_PASSWORD).await;
     let app = connect_as(&connect, "app", "app").await;
@@ -145,7 +145,7 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
 
 #[tokio::test]
 async fn password_is_sent_only_to_verified_server() {
-    let Some(server) = zookeeper::start(options()).await else { return };
+    let server = zookeeper::start(options()).await;
     let connect = server.connect();
     let (authority, other) = (CertificateAuthority::generate(), CertificateAuthority::generate());
     let valid = ServerCertificate { name: "localhost", expired: false };
@@ -280,7 +280,7 @@ async fn connection_error(console: &Console) -> String {
 #[tokio::test]
 async fn sasl_authenticates_mirror_and_actor() {
     let folder = tempfile::tempdir().unwrap();
-    let Some(server) = zookeeper::start(sasl_server(folder.path())).await else { return };
+    let server = zookeeper::start(sasl_server(folder.path())).await;
     let connect = server.connect();
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let app = connector.with_sasl(SaslOptions::digest_md5("app", "app")).connect(&connect).await.unwrap();
@@ -304,7 +304,7 @@ async fn sasl_authenticates_mirror_and_actor() {
 async fn certificate_authenticates_mirror_and_actor() {
     let authority = CertificateAuthority::generate();
     let (options, port) = certificate_server(&authority);
-    let Some(server) = zookeeper::start(options).await else { return };
+    let server = zookeeper::start(options).await;
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let app = connector.with_auth("digest", b"app:app").connect(&server.connect()).await.unwrap();
     create_shared_lock(&app, AuthId::new("x509", "CN=mirror"), AuthId::new("x509", "CN=actor")).await;

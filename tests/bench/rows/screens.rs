@@ -26,7 +26,7 @@ async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
     let size = TreeSize { directories: 1, znodes_per_directory: znode_count() * 3 / 10, data_bytes: 0 };
     let seeded = SeededZooKeeper::start(size, 2_048).await?;
     let scanned = scan::measure(&seeded, Budget::Default, TIMEOUT).await;
-    let browser = Browser::start().await.ok_or("Chromium is not installed")?;
+    let browser = Browser::start().await;
     let (console, directory) = (&scanned.console, format!("{ROOT}/d0000"));
     let result =
         browser_speed::open_large_directory(console, &browser, &directory, Duration::from_secs(10)).await;
@@ -61,14 +61,14 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
     // A new browser each time, so that nothing is cached.
     let mut cold_loads = Vec::new();
     for _ in 0..COLD_LOADS {
-        let browser = Browser::start().await.ok_or("Chromium is not installed")?;
+        let browser = Browser::start().await;
         cold_loads.push(browser_speed::time_cold_load(&console, &browser, count).await);
         browser.close().await;
     }
     cold_loads.sort_by(f64::total_cmp);
     let (cold, longest) = (cold_loads[COLD_LOADS / 2], cold_loads[COLD_LOADS - 1]);
     let Fixture { console, zookeeper } = seeded_zookeeper::start_empty().await?;
-    let browser = Browser::start().await.ok_or("Chromium is not installed")?;
+    let browser = Browser::start().await;
     let connect = zookeeper.connect();
     let busy = browser_speed::watch_busy_list(&connect, &console, &browser, 1_000, measurement_time()).await;
     browser.close().await;

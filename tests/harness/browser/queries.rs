@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::Browser;
 use crate::TIMEOUT;
-use crate::requirements::{MissingRequirement, or_skip};
+use crate::requirements::{python_packages, require_file};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
@@ -19,11 +19,10 @@ const RUN_AXE: &str = "
         rule.nodes.map(node => `${rule.id}: ${node.target} ${node.html.slice(0, 200)}`)));";
 
 /// It comes with a Python package, which is installed beside kazoo.
-fn axe_core() -> Result<String, MissingRequirement> {
-    let packages = std::env::var_os("ZOOSCOPE_PEERS_PYTHONPATH").unwrap_or_default();
-    let files = std::env::split_paths(&packages).map(|path| path.join("axe_playwright_python/axe.min.js"));
-    let value = files.filter_map(|file| std::fs::read_to_string(file).ok()).next();
-    value.ok_or_else(|| MissingRequirement::new("axe-core", "`.ci/install test` installs it"))
+fn axe_core() -> String {
+    let file = python_packages().join("axe_playwright_python/axe.min.js");
+    require_file(&file);
+    std::fs::read_to_string(file).expect("axe-core is readable")
 }
 
 impl Browser {
@@ -126,11 +125,10 @@ impl Browser {
         self.wait_for_value(&format!("`enabled` of {selector}"), expected, read).await;
     }
 
-    /// The problems that axe-core finds, one line for each element. Empty if axe-core is not installed.
+    /// The problems that axe-core finds, one line for each element.
     pub async fn accessibility_problems(&self) -> Vec<String> {
         if self.script("return !window.axe").await == true {
-            let Some(axe) = or_skip(axe_core()) else { return Vec::new() };
-            self.script(&axe).await;
+            self.script(&axe_core()).await;
         }
         self.script_as(RUN_AXE).await
     }

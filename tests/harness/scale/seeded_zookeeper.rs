@@ -64,7 +64,7 @@ pub fn server_options(heap_mib: u32) -> Options {
         java: java.map(str::to_owned).to_vec(),
         // Avoid snapshots during a measurement.
         extra: ["snapCount=100000000", "preAllocSize=65536"].map(str::to_owned).to_vec(),
-        ..Options::default()
+        ..crate::zookeeper::options()
     }
 }
 
