@@ -16,8 +16,7 @@ async fn link_opens_console_with_warning_and_next_steps() {
     let zookeeper = zookeeper::start(zookeeper::options()).await;
     let browser = Browser::start().await;
     let command = format!("zooscope serve --listen 127.0.0.1:0 --zookeeper {}", zookeeper.connect());
-    let console =
-        Service::start(&command, &[("zooscope.toml", "base_path = '/a/b'\nauth.mode = 'key'")]);
+    let console = Service::start(&command, &[("zooscope.toml", "base_path = '/a/b'\nauth.mode = 'key'")]);
     browser.open(&console.wait_for_word("?key=", 0).await).await;
     wait_until_live(&browser).await;
     assert_eq!(browser.location().await, "/a/b/c/default/overview");

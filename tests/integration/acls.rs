@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use harness::console::CLUSTER;
+use harness::queue_fixture::refusal_code;
 use harness::zookeeper::{self, PERSISTENT, SESSION_TIMEOUT};
 use harness::{Console, Fixture, TIMEOUT, confirmation, eventually};
 use serde_json::json;
@@ -12,8 +13,6 @@ use zooscope_protocol::bulk::{
     BulkAction, BulkProgress, BulkRequest, BulkState, SelectedJob, SelectedTree, Selection,
 };
 use zooscope_protocol::{AclEntry, Action, RefusalCode};
-
-use crate::queue_fixture::refusal_code;
 
 const PASSWORD: &str = "canary-sesame";
 /// Base64 of the SHA-1 hash of `ana:canary-sesame`.

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use harness::lock_fixture::{matching_lock, release_action};
+use harness::queue_fixture::requeue_action;
 use harness::{Console, Fixture, ObjectState, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{AuditPhase, ExecuteRequest};
 use zooscope_protocol::{Lock, Outcome, RefusalCode, ZnodePath, Zxid};
-
-use crate::lock_fixture::{matching_lock, release_action};
-use crate::queue_fixture::requeue_action;
 
 async fn wait_for_waiters(console: &Console, path: &str, count: u32) -> Lock {
     console.wait_for_lock(path, |lock| lock.held_by > 0 && lock.blocked == count).await
@@ -158,25 +157,6 @@ async fn item_taken_after_planning_is_not_moved() {
     };
     assert_eq!(taken, RefusalCode::Taken);
     assert!(kazoo.finish("lq").await);
-}
-
-#[tokio::test]
-async fn requeued_curator_item_keeps_framing() {
-    let fixture = Fixture::start().await;
-    let curator = fixture.curator().await;
-    let client = fixture.client().await;
-    curator.create_client("q", "DistributedQueue", "/cq", json!({})).await;
-    for data in ["one", "two"] {
-        curator.put("q", data).await;
-    }
-    let item = fixture.console.wait_for_items("/cq", 2).await.remove(0);
-    let (data, _) = client.get_data(item.path.as_str()).await.unwrap();
-    let (_, executed) = fixture.console.execute_action(&requeue_action(&item)).await;
-    assert_eq!(client.get_data(executed.created.unwrap().as_str()).await.unwrap().0, data);
-    curator.create_client("consumer", "DistributedQueue", "/cq", json!({"consumes": true})).await;
-    for expected in ["two", "one"] {
-        assert_eq!(curator.take("consumer").await, expected);
-    }
 }
 
 #[tokio::test]

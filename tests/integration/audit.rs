@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::console::{NO_ZOOKEEPER, run_command};
+use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::transaction_log::write_counts;
 use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, PrivateZooKeeper, create_sequential, options};
 use harness::{Console, Fixture, TIMEOUT, confirmation, encode_query, eventually};
@@ -11,8 +12,6 @@ use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::api::{AuditAction, AuditEntry, AuditPage, AuditPhase, ExecuteRequest};
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode};
-
-use crate::queue_fixture::{create_items, dead_letter_action};
 
 /// Declares recipes, so that plain znodes are locks and queues, and masks some data.
 const CONFIG: &str = r"

@@ -3,24 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use harness::bulk::bulk_request;
+use harness::queue_fixture::{child_names, count_items, create_items, requeue_action};
 use harness::{Fixture, Peer, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope_protocol::bulk::{
-    BulkAction, BulkOutcome, BulkProgress, BulkRequest, BulkState, QueueFilter, SelectedItems, Selection,
+    BulkAction, BulkOutcome, BulkProgress, BulkRequest, BulkState, SelectedItems, Selection,
 };
-use zooscope_protocol::{Outcome, RefusalCode, Target, ZnodePath, Zxid};
-
-use crate::queue_fixture::{child_names, count_items, create_items, requeue_action};
+use zooscope_protocol::{Outcome, RefusalCode, Target, Zxid};
 
 const BULK_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// All items of a queue whose data contains a text.
-pub(crate) fn bulk_request(action: BulkAction, queue: &str, text: Option<&str>) -> BulkRequest {
-    let queue = ZnodePath::parse(queue).unwrap();
-    let select = Selection::Queue(QueueFilter { queue, q: text.map(str::to_owned), taken: None });
-    BulkRequest { action, select }
-}
 
 #[tokio::test]
 async fn bulk_skips_changed_items() {

@@ -1,6 +1,7 @@
 //! `zooscope locks` and the other commands.
 
 use harness::console::run_command_with_env;
+use harness::queue_fixture::{child_names, create_items};
 use harness::service::Service;
 use harness::user::token_config;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, options};
@@ -8,7 +9,6 @@ use harness::{Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::auth::start_with_users;
-use crate::queue_fixture::{child_names, create_items};
 
 /// Repeats a command until it has this exit code and its output contains the text.
 async fn expect(command: &str, variables: &[(&str, &str)], code: i32, text: &str) -> String {

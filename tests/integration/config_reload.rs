@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use harness::console::CLUSTER;
+use harness::queue_fixture::create_items;
 use harness::stream::StreamClient;
 use harness::user::hex_sha256;
 use harness::{TIMEOUT, confirmation, eventually, zookeeper};
@@ -14,7 +15,6 @@ use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{ChildRange, Role, SubscriptionId, View, ZnodePath};
 
 use crate::auth::start_with_users;
-use crate::queue_fixture::create_items;
 
 fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
     stream.content(id).map(|content| serde_json::to_string(content).unwrap()).unwrap_or_default()

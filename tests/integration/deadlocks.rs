@@ -3,65 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use harness::{Fixture, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
-use serde_json::{Value, json};
-use zooscope_protocol::view::{Deadlock, FindingList, WaitGraph};
-
-use crate::lock_fixture::matching_lock;
-
-/// Not shared, because the wait graph covers the whole cluster.
-async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Peer) -> (Fixture, Peer) {
-    let fixture = Fixture::start().await;
-    let peer = peer(&fixture.zookeeper.connect()).await;
-    (fixture, peer)
-}
-
-/// Objects are named `CLIENT@PATH`.
-async fn create_object(peer: &Peer, client: &str, kind: &str, path: &str, options: Value) -> String {
-    let name = format!("{client}@{path}");
-    peer.create(client, &name, kind, path, options).await;
-    name
-}
-
-async fn get_deadlocks(fixture: &Fixture) -> Vec<Deadlock> {
-    fixture.console.get_json("/clusters/test/deadlocks").await
-}
+use harness::lock_fixture::matching_lock;
+use harness::waits::{
+    acquire_in, assert_no_deadlock, create_object, get_deadlocks, get_waits, start_fixture,
+};
+use harness::{Fixture, ObjectState, Peer};
+use serde_json::json;
+use zooscope_protocol::view::{Deadlock, FindingList};
 
 async fn wait_for_confirmed_deadlock(fixture: &Fixture) -> Deadlock {
     let is_confirmed = |deadlocks: &Vec<Deadlock>| deadlocks.len() == 1 && deadlocks[0].confirmed;
     fixture.console.wait_for_json("/clusters/test/deadlocks", is_confirmed).await.remove(0)
-}
-
-async fn get_waits(fixture: &Fixture) -> WaitGraph {
-    fixture.console.get_json("/clusters/test/waits").await
-}
-
-/// Waits until the directory has `members` children.
-async fn acquire_in(fixture: &Fixture, peer: &Peer, object: &str, directory: &str, members: usize) {
-    peer.start_acquiring(object).await;
-    let observer = fixture.client().await;
-    zookeeper::wait_for_children(&observer, directory, members).await;
-}
-
-/// `waiting` are the expected edges of the wait graph. Checks again after a later change.
-async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
-    let expected: BTreeSet<_> =
-        waiting.iter().map(|(waiter, blocker)| ((*waiter).to_owned(), (*blocker).to_owned())).collect();
-    let edges = || async {
-        let graph = get_waits(fixture).await;
-        let edges = graph.edges.iter().map(|edge| (edge.waiter.to_string(), edge.blocker.to_string()));
-        (edges.collect::<BTreeSet<_>>(), graph.deadlocks)
-    };
-    eventually("the wait graph has the expected edges", TIMEOUT, async || {
-        let (edges, _) = edges().await;
-        if edges == expected { Ok(()) } else { Err((edges, &expected)) }
-    })
-    .await;
-    let observer = fixture.client().await;
-    zookeeper::put(&observer, "/later", b"").await;
-    fixture.console.wait_for_znode("/later").await;
-    assert_eq!(edges().await, (expected, Vec::new()));
-    assert_eq!(get_deadlocks(fixture).await, Vec::new());
 }
 
 #[tokio::test]
@@ -142,33 +94,6 @@ async fn unnamed_kazoo_locks_do_not_deadlock() {
     let lock = matching_lock(&fixture.console, &peer, "/unnamed").await;
     assert_eq!((&lock.holders[0].identity, &lock.waiters[0].identity), (&None, &None));
     assert_no_deadlock(&fixture, &[(&second, &first)]).await;
-}
-
-#[tokio::test]
-async fn curator_clients_on_one_host_do_not_deadlock() {
-    let (fixture, peer) = start_fixture(Peer::curator).await;
-    let (first, second) = (peer.connect_client("first").await, peer.connect_client("second").await);
-    let holder = create_object(&peer, "first", "InterProcessMutex", "/host", json!({})).await;
-    let waiter = create_object(&peer, "second", "InterProcessMutex", "/host", json!({})).await;
-    peer.hold(&holder).await;
-    acquire_in(&fixture, &peer, &waiter, "/host", 2).await;
-    let lock = matching_lock(&fixture.console, &peer, "/host").await;
-    let (holder, waiter) = (&lock.holders[0], &lock.waiters[0]);
-    assert_eq!(holder.identity, waiter.identity, "both use their host's address");
-    assert_no_deadlock(&fixture, &[(&second, &first)]).await;
-}
-
-#[tokio::test]
-async fn concurrent_readers_both_hold() {
-    let (fixture, peer) = start_fixture(Peer::curator).await;
-    for client in ["reader 1", "reader 2"] {
-        peer.connect_client(client).await;
-        let name = create_object(&peer, client, "ReadLock", "/shared", json!({})).await;
-        peer.hold(&name).await;
-    }
-    let lock = matching_lock(&fixture.console, &peer, "/shared").await;
-    assert_eq!((lock.held_by, lock.blocked), (2, 0));
-    assert_no_deadlock(&fixture, &[]).await;
 }
 
 #[tokio::test]

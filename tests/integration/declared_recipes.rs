@@ -1,6 +1,8 @@
 //! Recipes that users declare.
 
 use harness::console::run_with_config;
+use harness::lock_fixture::release_action;
+use harness::queue_fixture::requeue_action;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, create_sequential};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
@@ -8,9 +10,6 @@ use zookeeper_client::Client;
 use zooscope_protocol::api::{AuditPhase, RecipesBody};
 use zooscope_protocol::recipe::{RecipeKind, RecipeTrial};
 use zooscope_protocol::{Confidence, LockKind, QueueKind, RefusalCode, Step};
-
-use crate::lock_fixture::release_action;
-use crate::queue_fixture::requeue_action;
 
 fn billing_recipe() -> Value {
     json!({

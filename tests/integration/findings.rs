@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use harness::queue_fixture::{count_items, dead_letter_action, refusal_code};
+use harness::waits::wait_for_finding;
 use harness::zookeeper::options;
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::api::AuditAction;
 use zooscope_protocol::view::FindingList;
-use zooscope_protocol::{Finding, FindingSubject, Outcome, RefusalCode, Severity, ZnodePath};
-
-use crate::queue_fixture::{count_items, dead_letter_action, refusal_code};
+use zooscope_protocol::{FindingSubject, RefusalCode, Severity, ZnodePath};
 
 const THRESHOLDS: &str = "[thresholds]\ntaken_s = 2\nreturns = 3\n";
 
@@ -74,60 +74,6 @@ async fn returning_kazoo_item_is_reported_and_dead_lettered() {
     let client = fixture.client().await;
     let items = count_items(&client, &["/workers/mail/entries", "/workers/mail-dead-letter"]).await;
     assert_eq!(items.into_iter().collect::<Vec<_>>(), [("poison".to_owned(), 1)]);
-}
-
-#[tokio::test]
-async fn requeued_curator_item_is_followed_and_dead_lettered() {
-    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
-    let curator = fixture.curator().await;
-    let console = &fixture.console;
-    let consumer = json!({"consumes": true, "waits": true, "lock_path": "/workers/mail-locks"});
-    curator.create_client("failing", "DistributedQueue", "/workers/mail", consumer).await;
-    curator.put("failing", "poison").await;
-
-    let fail = async {
-        while curator.take("failing").await.is_string() {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-            curator.command(json!({"do": "give_back", "object": "failing"})).await;
-        }
-    };
-    let act = async {
-        wait_for_finding(console, "poison_loop", "/workers/mail").await;
-        let item = console.wait_for_items("/workers/mail", 1).await.remove(0);
-        let action = dead_letter_action(&item);
-        // The plan stays valid when the item gets a new znode.
-        let reviewed = console.plan(&action).await.unwrap();
-        eventually("the plan follows the item", TIMEOUT, async || match console.plan(&action).await {
-            Ok(current) if current.identities[0].path != item.path => Ok(current.digest),
-            other => Err(other.map(|plan| plan.identities)),
-        })
-        .await;
-        (reviewed, item)
-    };
-    let (reviewed, item) = tokio::select! {
-        reviewed = act => reviewed,
-        () = fail => panic!("the consumer did not return the item"),
-    };
-    // Otherwise it would take the item again immediately.
-    curator.command(json!({"do": "end", "client": "failing"})).await;
-    let executed = console.execute_plan(&reviewed, "dead-letter").await.unwrap();
-    assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
-    let log: AuditAction = console.get_json(&format!("/audit/{}", executed.audit_id)).await;
-    assert_ne!(log.lines.last().expect("an outcome").path, Some(item.path.to_string()));
-    let client = fixture.client().await;
-    assert_eq!(count_items(&client, &["/workers/mail"]).await.len(), 0);
-    assert_eq!(count_items(&client, &["/workers/mail-dead-letter"]).await.len(), 1);
-}
-
-async fn wait_for_finding(console: &Console, code: &str, queue: &str) -> Finding {
-    eventually(&format!("{code} at {queue}"), TIMEOUT, async || {
-        let list: FindingList = console.get_json("/clusters/test/findings").await;
-        let matches = |finding: &Finding| {
-            finding.code == code && finding.about.path().is_some_and(|path| path.as_str() == queue)
-        };
-        list.rows.iter().find(|finding| matches(finding)).cloned().ok_or(list.rows)
-    })
-    .await
 }
 
 /// The item has changed since the operator saw it.

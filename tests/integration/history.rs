@@ -3,50 +3,23 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use harness::requirements::require_file;
+use harness::history::{LOCK, hold_lock, lock_at, sessions, sessions_at, wait_for_gap, wait_for_recording};
 use harness::stream::StreamClient;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, wait_for_children};
 use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::Client;
 use zooscope::clock;
-use zooscope_protocol::api::LockBody;
-use zooscope_protocol::history::{HistoryStep, LockTimeline, RecordedPeriod, RecordingGap};
-use zooscope_protocol::{Content, Lock, RefusalCode, Timestamp, View, ZnodePath};
+use zooscope_protocol::history::{HistoryStep, LockTimeline, RecordingGap};
+use zooscope_protocol::{Content, RefusalCode, Timestamp, View, ZnodePath};
 
 use crate::auth::start_with_users;
-
-const LOCK: &str = "/past/lock";
 
 /// The sessions of the clients in the order in which they hold and wait.
 #[derive(Debug)]
 struct Moment {
     at: Timestamp,
     sessions: Vec<String>,
-}
-
-/// Waits until the console records without a gap.
-pub(crate) async fn wait_for_recording(console: &Console) -> RecordedPeriod {
-    eventually("the console records", TIMEOUT, async || {
-        let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
-        let is_recording = period.since.is_some() && period.gaps.iter().all(|gap| gap.until.is_some());
-        if is_recording { Ok(period) } else { Err(period) }
-    })
-    .await
-}
-
-async fn lock_at(console: &Console, at: Timestamp) -> Lock {
-    let url = format!("/clusters/test/locks/at?path={LOCK}&at={at}");
-    console.get_json::<LockBody>(&url).await.lock
-}
-
-fn sessions(lock: &Lock) -> Vec<String> {
-    let members = lock.holders.iter().chain(&lock.waiters);
-    members.filter_map(|member| Some(member.session?.to_string())).collect()
-}
-
-async fn sessions_at(console: &Console, at: Timestamp) -> Vec<String> {
-    sessions(&lock_at(console, at).await)
 }
 
 /// The first client releases the lock and queues again. Returns a random moment after the console, if any, has seen that.
@@ -222,22 +195,6 @@ async fn step_back_reaches_holder_from_before_the_recording() {
     assert_eq!(step("previous", start).await, None);
 }
 
-/// Returns the path of the holder.
-async fn hold_lock(client: &Client) -> String {
-    let holder = format!("{LOCK}/{}", kazoo_contender(0));
-    zookeeper::put(client, LOCK, b"").await;
-    client.create(&holder, b"", &EPHEMERAL).await.unwrap();
-    holder
-}
-
-async fn wait_for_gap(console: &Console, cause: &str) {
-    eventually(&format!("a gap says `{cause}`"), TIMEOUT, async || {
-        let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
-        if period.gaps.iter().any(|gap| gap.cause.contains(cause)) { Ok(()) } else { Err(period) }
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn full_disk_and_damaged_file_leave_console_live() {
     let mut fixture = Fixture::start().await;
@@ -261,41 +218,4 @@ async fn full_disk_and_damaged_file_leave_console_live() {
     wait_for_gap(console, "damaged").await;
     wait_for_recording(console).await;
     assert_eq!(sessions_at(console, clock::now()).await, [zookeeper::session_id(&client)]);
-}
-
-#[tokio::test]
-async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
-    let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
-    require_file(library.as_ref());
-    let mut fixture = Fixture::start().await;
-    let client = fixture.client().await;
-    let holder = hold_lock(&client).await;
-    let console = &mut fixture.console;
-    let file = console.data_dir().join("offset");
-    let set_offset = |offset: &str| {
-        std::fs::write(file.with_extension("new"), offset).unwrap();
-        std::fs::rename(file.with_extension("new"), &file).unwrap();
-    };
-    set_offset("+0");
-    let variables = [
-        ("LD_PRELOAD", library.as_str()),
-        ("FAKETIME_TIMESTAMP_FILE", file.to_str().unwrap()),
-        ("FAKETIME_NO_CACHE", "1"),
-        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
-    ];
-    console.restart_with_env(&variables).await;
-    wait_for_recording(console).await;
-    let moment = clock::now();
-
-    // More than the 14 days that are kept.
-    set_offset("+30d");
-    wait_for_gap(console, "set forward").await;
-    client.delete(&holder, None).await.unwrap();
-    wait_for_recording(console).await;
-    assert_eq!(sessions_at(console, moment).await, [zookeeper::session_id(&client)]);
-    set_offset("+29d");
-    wait_for_gap(console, "set back").await;
-    hold_lock(&client).await;
-    console.wait_for_holder(LOCK).await;
-    assert!(wait_for_recording(console).await.since <= Some(moment));
 }

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use harness::lock_fixture::{LockFixture, clause_codes, release_action};
 use harness::zookeeper::{self, Options, options};
 use harness::{Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::{Plan, RefusalCode};
 
 use crate::kazoo_recipes::fixture;
-use crate::lock_fixture::{LockFixture, clause_codes, release_action};
 
 async fn plan_release(fixture: &LockFixture, path: &str, holder: &str) -> Result<Plan, RefusalCode> {
     let member = eventually(&format!("{holder} is shown as the holder"), TIMEOUT, async || {

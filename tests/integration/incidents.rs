@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use harness::alert_receiver::AlertReceiver;
 use harness::console::run_with_config;
+use harness::lock_fixture::release_action;
 use harness::service::unused_port;
 use harness::zookeeper::options;
 use harness::{ApiClient, Fixture, Peer, TIMEOUT, eventually, write_private_file};
@@ -14,7 +15,6 @@ use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
 use zooscope_protocol::{RefusalCode, Severity};
 
 use crate::auth::start_with_users;
-use crate::lock_fixture::release_action;
 
 /// A wait is a warning after a second.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n";

@@ -1,15 +1,12 @@
 //! Actions on items of queues.
 
-use std::time::Duration;
-
-use harness::zookeeper::{self, EPHEMERAL};
-use harness::{Console, Fixture, Peer, TIMEOUT, eventually};
-use serde_json::{Value, json};
+use harness::queue_fixture::{dead_letter_action, refusal_code, requeue_action};
+use harness::zookeeper::{self};
+use harness::{Fixture, TIMEOUT, eventually};
+use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Permission};
-use zooscope_protocol::action::{Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition};
-use zooscope_protocol::{Action, Bytes, Outcome, QueueKind, RefusalCode, Target};
-
-use crate::queue_fixture::{dead_letter_action, refusal_code, requeue_action};
+use zooscope_protocol::action::{GiveBack, QueueEnd, Requeue, Restore, ReturnPosition};
+use zooscope_protocol::{Action, QueueKind, RefusalCode, Target};
 
 #[tokio::test]
 async fn item_moved_to_head_is_taken_next() {
@@ -47,58 +44,6 @@ async fn item_moved_to_head_is_taken_next() {
             }
         }
     }
-}
-
-#[tokio::test]
-async fn curator_honours_changed_priority_time_and_order() {
-    let fixture = Fixture::start().await;
-    let curator = fixture.curator().await;
-    let console = &fixture.console;
-    curator.connect_client("p").await;
-    let now = zooscope::clock::now().0;
-    let later = json!({"at_ms": now + 3_600_000});
-    for (object, kind, data) in [
-        ("fifo", "DistributedQueue", [("a", json!({})), ("b", json!({})), ("c", json!({}))]),
-        (
-            "priority",
-            "DistributedPriorityQueue",
-            [("a", json!({"priority": 1})), ("b", json!({"priority": 2})), ("c", json!({"priority": 3}))],
-        ),
-        ("delay", "DistributedDelayQueue", [("a", later.clone()), ("b", later.clone()), ("c", later)]),
-    ] {
-        let path = format!("/order/{object}");
-        curator.create("p", object, kind, &path, json!({})).await;
-        for (number, (data, options)) in data.into_iter().enumerate() {
-            curator.put_with(object, data, options).await;
-            console.wait_for_items(&path, number + 1).await;
-        }
-    }
-    let last = console.wait_for_items("/order/priority", 3).await.pop().unwrap();
-    let requeue = Requeue { priority: Some(-7), ..Target::from(&last).into() };
-    console.execute_action(&Action::Requeue(requeue)).await;
-    let last = console.wait_for_items("/order/delay", 3).await.pop().unwrap();
-    let requeue = Requeue { not_before: Some(Due::Now), ..Target::from(&last).into() };
-    console.execute_action(&Action::Requeue(requeue)).await;
-    // Make room for a lower sequence number.
-    let fifo = console.wait_for_items("/order/fifo", 3).await;
-    console.execute_action(&Action::Delete(Target::from(&fifo[0]))).await;
-    let fifo = console.wait_for_items("/order/fifo", 2).await;
-    let head = Requeue { to: QueueEnd::Head, ..Target::from(&fifo[1]).into() };
-    console.execute_action(&Action::Requeue(head)).await;
-
-    curator.connect_client("c").await;
-    for (object, kind, expected) in [
-        ("fifo", "DistributedQueue", vec!["c", "b"]),
-        ("priority", "DistributedPriorityQueue", vec!["c", "a", "b"]),
-        ("delay", "DistributedDelayQueue", vec!["c"]),
-    ] {
-        let consumer = format!("{object} consumer");
-        curator.create("c", &consumer, kind, &format!("/order/{object}"), json!({"consumes": true})).await;
-        for expected in expected {
-            assert_eq!(curator.take(&consumer).await, expected, "{object}");
-        }
-    }
-    assert_eq!(console.wait_for_items("/order/delay", 2).await.len(), 2, "the others are not due yet");
 }
 
 #[tokio::test]
@@ -146,46 +91,6 @@ async fn taken_item_is_returned_by_force() {
     assert_eq!(executed.created.as_ref(), Some(&items[1].path), "it is the last item");
     let error = kazoo.try_command(json!({"do": "finish", "object": "new"})).await.unwrap_err();
     assert!(error.contains("NoNode"), "kazoo reports a missing znode: {error}");
-}
-
-#[tokio::test]
-async fn item_of_disconnected_consumer_is_returned() {
-    let extra = vec!["maxSessionTimeout=30000".to_owned()];
-    let options = zookeeper::Options { admin_server: true, extra, ..zookeeper::options() };
-    let zookeeper = zookeeper::start(options).await;
-    let connect = zookeeper.connect();
-    let admin = format!("http://{{host}}:{}/commands", zookeeper.admin_port().unwrap());
-    let config = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\nadmin = '{admin}'\n");
-    let console = &Console::start_configured(&config).await;
-    console.wait_until_live(TIMEOUT).await;
-    let kazoo = Peer::kazoo(&connect).await;
-    kazoo.create_client("producer", "LockingQueue", "/gone/queue", json!({})).await;
-    kazoo.put("producer", "only").await;
-    let item = console.wait_for_items("/gone/queue", 1).await.remove(0);
-    // The client disconnects without closing its session.
-    let owner = zookeeper_client::Client::connector()
-        .with_session_timeout(Duration::from_secs(30))
-        .with_detached()
-        .connect(&connect)
-        .await
-        .unwrap();
-    let claim = format!("/gone/queue/taken/{}", item.name);
-    owner.create(&claim, b"a consumer", &EPHEMERAL).await.unwrap();
-    // The timeout is only known while the client is connected.
-    let id = zooscope_protocol::SessionId(owner.session_id().0);
-    let url = format!("/clusters/test/sessions/at?session={id}");
-    console.wait_for_json(&url, |detail: &Value| detail["session"]["timeout_ms"].is_u64()).await;
-    drop(owner);
-    let give_back =
-        Action::GiveBack(GiveBack { target: Target::from(&item), to: ReturnPosition::Same, force: false });
-    let plan = eventually("the consumer has no connection", Duration::from_secs(29), async || {
-        console.plan(&give_back).await.map_err(|problem| problem.code)
-    })
-    .await;
-    assert!(plan.guards.iter().any(|clause| clause.code == "owner_gone"));
-    let executed = console.execute_plan(&plan, "gone").await.unwrap();
-    assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);
-    assert_eq!(kazoo.take("producer").await, "only");
 }
 
 #[tokio::test]
@@ -252,48 +157,6 @@ async fn deleted_item_is_restored_once() {
     assert_eq!(refusal_code(console, &restore).await, RefusalCode::NothingKept, "even after it was taken");
     let nothing = Action::Restore(Restore { audit_id: restored.audit_id });
     assert_eq!(refusal_code(console, &nothing).await, RefusalCode::NothingKept, "a restore deletes nothing");
-}
-
-#[tokio::test]
-async fn added_item_is_consumed_by_each_library() {
-    let fixture = Fixture::start().await;
-    let (kazoo, curator) = (fixture.kazoo().await, fixture.curator().await);
-    let console = &fixture.console;
-    let now = zooscope::clock::now().0;
-    for (peer, kind, first) in [
-        (&kazoo, "Queue", json!({})),
-        (&kazoo, "LockingQueue", json!({})),
-        (&curator, "DistributedQueue", json!({})),
-        (&curator, "DistributedIdQueue", json!({"item": "first"})),
-        (&curator, "DistributedPriorityQueue", json!({"priority": 5})),
-        (&curator, "DistributedDelayQueue", json!({"at_ms": now - 60_000})),
-        (&curator, "SimpleDistributedQueue", json!({})),
-    ] {
-        let path = format!("/put/{kind}");
-        peer.create_client(kind, kind, &path, json!({})).await;
-        peer.put_with(kind, "first", first).await;
-        console.wait_for_items(&path, 1).await;
-        let id = (kind == "DistributedIdQueue").then(|| "a/test".to_owned());
-        let queue = zooscope_protocol::ZnodePath::parse(&path).unwrap();
-        let data = Bytes(b"put in".to_vec());
-        let action = Action::Put(Put { queue, data, priority: None, not_before: None, id });
-        console.execute_action(&action).await;
-        console.wait_for_items(&path, 2).await;
-        let consumer = format!("{kind} consumer");
-        if peer.library == "curator" {
-            peer.create(kind, &consumer, kind, &path, json!({"consumes": true})).await;
-        }
-        let consumer = if peer.library == "curator" { consumer.as_str() } else { kind };
-        let mut taken = Vec::new();
-        for _ in 0..2 {
-            taken.push(peer.take(consumer).await.as_str().unwrap_or("nothing").to_owned());
-            if kind == "LockingQueue" {
-                peer.finish(kind).await;
-            }
-        }
-        taken.sort();
-        assert_eq!(taken, ["first", "put in"], "{kind}");
-    }
 }
 
 #[tokio::test]

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
+use harness::lock_fixture::{
+    LockFixture, SharedLockFixture, assert_states, contender_names, identities, strings,
+};
 use harness::{ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::{LockKind, LockMode, MemberState, QueueKind};
-
-use crate::lock_fixture::{
-    LockFixture, SharedLockFixture, assert_states, contender_names, identities, strings,
-};
 
 static FIXTURE: SharedLockFixture = SharedLockFixture::const_new();
 

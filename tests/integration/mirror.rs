@@ -1,70 +1,12 @@
 //! The mirror contains the same znodes as ZooKeeper.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use harness::stream::StreamClient;
 use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
-use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
+use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::{ChildRange, Content, EventKind, View, ZnodePath};
-
-/// czxid, data version, data length and number of children.
-type ZnodeSummaries = BTreeMap<String, (i64, i32, i32, i32)>;
-
-/// Compares the mirror with a client that does not use the console.
-pub(crate) async fn assert_matches_tree(console: &Console, observer: &Client, root: &str, limit: Duration) {
-    eventually("the mirror matches the tree", limit, async || {
-        let walked = zookeeper::walk(observer, root).await;
-        let walked: ZnodeSummaries = walked
-            .into_iter()
-            // The root is in no listing.
-            .filter(|(path, _)| path != "/")
-            .map(|(path, znode)| {
-                let stat = znode.stat;
-                (path, (stat.czxid, stat.version, stat.data_length, stat.num_children))
-            })
-            .collect();
-        let mirrored = mirrored_tree(console, root).await;
-        if walked == mirrored {
-            return Ok(());
-        }
-        let differences: Vec<_> = walked
-            .keys()
-            .chain(mirrored.keys())
-            .filter(|path| walked.get(*path) != mirrored.get(*path))
-            .map(|path| format!("{path}: read {:?}, mirrored {:?}", walked.get(path), mirrored.get(path)))
-            .take(5)
-            .collect();
-        Err(format!("{} read, {} mirrored, {differences:#?}", walked.len(), mirrored.len()))
-    })
-    .await;
-}
-
-async fn mirrored_tree(console: &Console, root: &str) -> ZnodeSummaries {
-    let mut found = ZnodeSummaries::new();
-    let mut directories = vec![root.to_owned()];
-    if let Some((parent, name)) = root.rsplit_once('/').filter(|(_, name)| !name.is_empty()) {
-        let parent = if parent.is_empty() { "/" } else { parent };
-        let Some(row) = console.children(parent).await.into_iter().find(|row| row.name == name) else {
-            return found;
-        };
-        found.insert(root.to_owned(), (row.czxid.0, row.version, row.data_length, row.num_children));
-    }
-    while let Some(directory) = directories.pop() {
-        for row in console.children(&directory).await {
-            let path = format!("{}/{}", directory.trim_end_matches('/'), row.name);
-            if path == "/zookeeper" {
-                continue;
-            }
-            found.insert(path.clone(), (row.czxid.0, row.version, row.data_length, row.num_children));
-            if row.num_children > 0 {
-                directories.push(path);
-            }
-        }
-    }
-    found
-}
 
 #[tokio::test]
 async fn mirror_of_100k_znodes_is_live_within_3_seconds() {

@@ -1,6 +1,8 @@
 //! A plan is executed once, by the user who reviewed it, and only if nothing has changed.
 
 use harness::console::CLUSTER;
+use harness::lock_fixture::release_action;
+use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential};
 use harness::{ApiClient, Console, Fixture, TIMEOUT, confirmation, eventually};
 use serde_json::{Value, json};
@@ -9,8 +11,6 @@ use zooscope_protocol::action::{ExecutionResult, SessionTarget};
 use zooscope_protocol::{Action, Outcome, RefusalCode};
 
 use crate::auth::start_with_users;
-use crate::lock_fixture::release_action;
-use crate::queue_fixture::{create_items, dead_letter_action};
 
 #[tokio::test]
 async fn plan_is_bound_to_user_and_executed_once() {

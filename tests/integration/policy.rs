@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use harness::lock_fixture::release_action;
+use harness::queue_fixture::{child_names, create_items, dead_letter_action};
 use harness::{ApiClient, ObjectState, Peer, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::action::{ExecutionResult, Restore};
@@ -12,8 +14,6 @@ use zooscope_protocol::api::{
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
 
 use crate::auth::start_with_users;
-use crate::lock_fixture::release_action;
-use crate::queue_fixture::{child_names, create_items, dead_letter_action};
 
 /// Acquires a lock, and returns the action that releases it by force.
 async fn hold_lock(kazoo: &Peer, user: &ApiClient, path: &str) -> Action {

@@ -1,11 +1,10 @@
 //! Recognition of hand-written and `zookeeper-client` locks.
 
+use harness::lock_fixture::matching_lock;
 use harness::{Fixture, ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acls, LockClient, LockOptions, LockPrefix};
 use zooscope_protocol::{Confidence, LockKind, Member};
-
-use crate::lock_fixture::matching_lock;
 
 #[tokio::test]
 async fn unknown_lock_is_found_by_its_watches() {

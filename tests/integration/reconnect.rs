@@ -6,14 +6,13 @@ use std::time::{Duration, Instant};
 
 use harness::proxy::Proxy;
 use harness::stream::StreamClient;
+use harness::tree::assert_matches_tree;
 use harness::zookeeper::{self, PERSISTENT};
 use harness::{Console, Fixture, TIMEOUT, eventually, wait};
 use serde_json::Value;
 use zookeeper_client::Client;
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::{ChildRange, ClusterStatus, Content, EventKind, View, ZnodePath};
-
-use crate::mirror::assert_matches_tree;
 
 /// Ignores errors, because the server is killed meanwhile.
 async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {

@@ -1,11 +1,11 @@
 //! Forced releases with kazoo.
 
+use harness::lock_fixture::{clause_codes, matching_lock, release_action};
 use harness::{ObjectState, zookeeper};
 use serde_json::json;
 use zooscope_protocol::{Confidence, LockKind, RefusalCode};
 
 use crate::kazoo_recipes::fixture;
-use crate::lock_fixture::{clause_codes, matching_lock, release_action};
 
 #[tokio::test]
 async fn released_lock_passes_down_its_queue() {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::transaction_log::write_counts;
 use harness::{ApiClient, Fixture, TIMEOUT, zookeeper};
 use reqwest::header::HeaderMap;
@@ -9,7 +10,6 @@ use serde_json::{Value, json};
 use zooscope_protocol::{RefusalCode, Role, Target};
 
 use crate::auth::start_with_users;
-use crate::queue_fixture::{create_items, dead_letter_action};
 
 const ROUTER_SOURCE: &str = include_str!("../../server/src/http.rs");
 

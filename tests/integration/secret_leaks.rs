@@ -3,12 +3,12 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
+use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::user::{PASSWORD, hex_sha256, session_cookie, token_config};
 use harness::{TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::auth::{start_with_users, start_without_zookeeper};
-use crate::queue_fixture::{create_items, dead_letter_action};
 
 #[tokio::test]
 async fn secrets_never_leak_even_after_panic() {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use harness::console::{NO_ZOOKEEPER, run_command, run_command_with_env, run_with_config};
+use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::requirements::is_root;
 use harness::service::unused_port;
 use harness::zookeeper::{self, Options, options};
@@ -13,7 +14,6 @@ use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::api::{ClusterBody, UserBody};
 
 use crate::audit::verify_log;
-use crate::queue_fixture::{create_items, dead_letter_action};
 use crate::znode_actions::create;
 
 #[tokio::test]

@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use harness::console::CLUSTER;
+use harness::lock_fixture::release_action;
+use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::zookeeper::{EPHEMERAL_SEQUENTIAL, create_sequential};
 use harness::{ApiClient, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
@@ -16,8 +18,6 @@ use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{Action, ChildRange, Content, Plan, RefusalCode, Target, View, ZnodePath};
 
 use crate::auth::start_with_users;
-use crate::lock_fixture::release_action;
-use crate::queue_fixture::{create_items, dead_letter_action};
 
 /// The low threshold creates findings at all locks.
 const RULES: &str = "[thresholds]\nheld_s = [1, 2, 3]\n\

@@ -1,21 +1,21 @@
 //! Creating, changing, deleting and restoring any znode.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use harness::bulk::{bulk_deletion, restore_job};
+use harness::queue_fixture::refusal_code;
 use harness::scale::Quantiles;
 use harness::scale::memory::wait_for_znodes;
+use harness::tree::read_tree;
 use harness::wait::env_count;
 use harness::zookeeper::{self, EPHEMERAL, Options, PERSISTENT};
 use harness::{ApiClient, Console, Fixture, TIMEOUT, confirmation, eventually, print_line};
 use serde_json::json;
-use zookeeper_client::{Acl, AuthId, Client, Permission};
+use zookeeper_client::{Acl, AuthId, Permission};
 use zooscope_protocol::action::{Create, CreateMode, ExecutionResult, Restore, SetData};
-use zooscope_protocol::bulk::{BulkAction, BulkRequest, BulkState, SelectedJob, SelectedTree, Selection};
+use zooscope_protocol::bulk::BulkState;
 use zooscope_protocol::{Action, Bytes, Outcome, Plan, RefusalCode, Target, ZnodePath};
-
-use crate::queue_fixture::refusal_code;
 
 const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
 
@@ -31,18 +31,6 @@ fn restore(executed: &ExecutionResult) -> Action {
     Action::Restore(Restore { audit_id: executed.audit_id.clone() })
 }
 
-pub(crate) fn bulk_deletion(tree: Target) -> BulkRequest {
-    BulkRequest { action: BulkAction::Delete {}, select: Selection::Tree(SelectedTree { tree }) }
-}
-
-/// Restores everything that a bulk job has deleted.
-pub(crate) async fn restore_job(console: &Console, job: &str) {
-    let select = Selection::Job(SelectedJob { job: job.to_owned() });
-    let plan = console.plan_bulk(&BulkRequest { action: BulkAction::Restore {}, select }).await.unwrap();
-    let ended = console.run_bulk(&plan, BULK_TIMEOUT).await;
-    assert_eq!((ended.state, ended.done), (BulkState::Done, plan.count), "{:?}", ended.results);
-}
-
 /// Executes a plan. Another client makes a change right before the transaction.
 async fn execute_with_concurrent_change(
     console: &Console,
@@ -56,11 +44,6 @@ async fn execute_with_concurrent_change(
         console.disarm_failpoint();
     };
     tokio::join!(console.execute_plan(plan, "late"), change).0.unwrap()
-}
-
-/// The data of a znode and of everything below it.
-pub(crate) async fn read_tree(client: &Client, path: &str) -> BTreeMap<String, Vec<u8>> {
-    zookeeper::walk(client, path).await.into_iter().map(|(path, znode)| (path, znode.data)).collect()
 }
 
 /// Waits until the mirror shows a subtree of this size.

@@ -4,6 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::console::run_with_config;
+use harness::lock_fixture::release_action;
+use harness::queue_fixture::requeue_action;
 use harness::service::unused_port;
 use harness::tls_server::{CertificateAuthority, ServerCertificate, TlsServer};
 use harness::user::users_config;
@@ -13,9 +15,6 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Error, Permission, SaslOptions};
 use zooscope_protocol::{ClusterStatus, Outcome, Role};
-
-use crate::lock_fixture::release_action;
-use crate::queue_fixture::requeue_action;
 
 const MIRROR_PASSWORD: &str = "mirror-canary-7af3";
 const ACTOR_PASSWORD: &str = "actor-canary-91be";

@@ -1,4 +1,4 @@
-//! The packages and the commands in `OPERATIONS.md`. The checks are in the scripts of `tests/packages`.
+//! The packages and the commands in `OPERATIONS.md`. The checks are in the scripts beside this file.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

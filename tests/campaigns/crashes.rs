@@ -5,6 +5,11 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use harness::bulk::bulk_request;
+use harness::bulk::{bulk_deletion, restore_job};
+use harness::queue_fixture::{child_names, count_items, create_items, dead_letter_action, requeue_action};
+use harness::tree::assert_matches_tree;
+use harness::tree::read_tree;
 use harness::wait::env_count;
 use harness::zookeeper::{self, PERSISTENT};
 use harness::{Console, Fixture, confirmation, eventually};
@@ -13,11 +18,6 @@ use zooscope_protocol::Action;
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::api::AuditEntry;
 use zooscope_protocol::bulk::BulkAction;
-
-use crate::bulk::bulk_request;
-use crate::mirror::assert_matches_tree;
-use crate::queue_fixture::{child_names, count_items, create_items, dead_letter_action, requeue_action};
-use crate::znode_actions::{bulk_deletion, read_tree, restore_job};
 
 /// In the order of an execution. `in_flight` kills while the transaction is being sent.
 const FAILPOINTS: [&str; 9] =

@@ -5,6 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use harness::history::wait_for_recording;
 use harness::requirements::require;
 use harness::scale::many_browsers::ContendedLocks;
 use harness::scale::{Quantiles, seeded_zookeeper};
@@ -16,8 +17,6 @@ use zooscope_demo::{ClientEvent, ClientLog};
 use zooscope_protocol::api::{LockBody, Page};
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::{Lock, Member, Timestamp};
-
-use crate::history::wait_for_recording;
 
 fn random_moments(from: Timestamp, to: Timestamp) -> impl Iterator<Item = Timestamp> {
     let random = RandomState::new();

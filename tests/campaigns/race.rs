@@ -8,14 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use harness::lock_fixture::release_action;
 use harness::transaction_log::{ForeignDeletion, foreign_deletions};
 use harness::zookeeper::{self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, PERSISTENT};
 use harness::{Console, Fixture, Peer, eventually, wait};
 use serde_json::json;
 use zookeeper_client::Client;
 use zooscope_protocol::Outcome;
-
-use crate::lock_fixture::release_action;
 
 const TIME_PER_RELEASE: Duration = Duration::from_secs(2);
 

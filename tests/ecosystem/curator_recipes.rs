@@ -1,13 +1,12 @@
 //! Locks, elections, barriers and groups of Curator.
 
+use harness::lock_fixture::{
+    LockFixture, SharedLockFixture, assert_states, contender_names, contender_paths, identities, strings,
+};
 use harness::{ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::view::Deadlock;
 use zooscope_protocol::{Lock, LockKind, LockMode, Member, MemberState};
-
-use crate::lock_fixture::{
-    LockFixture, SharedLockFixture, assert_states, contender_names, contender_paths, identities, strings,
-};
 
 static FIXTURE: SharedLockFixture = SharedLockFixture::const_new();
 

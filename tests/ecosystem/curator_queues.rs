@@ -1,11 +1,11 @@
 //! The queues of Curator.
 
+use harness::lock_fixture::{LockFixture, strings};
 use harness::{TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::QueueKind;
 
 use crate::curator_recipes::fixture;
-use crate::lock_fixture::{LockFixture, strings};
 
 /// The second part of each item has the options of `put`.
 async fn put_items(

@@ -2,24 +2,27 @@
 //! server's watches, and forces releases.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::api::QueueBody;
+use zooscope_protocol::remedy::Remedy;
 use zooscope_protocol::{Action, Lock, LockKind, Member, MemberState, Plan, SessionId};
 
+use crate::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually, zookeeper};
+
 #[derive(Debug)]
-pub(crate) struct LockFixture {
-    pub(crate) base: Fixture,
-    pub(crate) peer: Peer,
+pub struct LockFixture {
+    pub base: Fixture,
+    pub peer: Peer,
 }
 
-pub(crate) type SharedLockFixture = OnceCell<LockFixture>;
+pub type SharedLockFixture = OnceCell<LockFixture>;
 
 impl LockFixture {
-    pub(crate) async fn get(
+    pub async fn get(
         shared: &'static SharedLockFixture,
         peer: impl AsyncFnOnce(&str) -> Peer,
     ) -> &'static Self {
@@ -31,12 +34,12 @@ impl LockFixture {
         shared.get_or_init(start).await
     }
 
-    pub(crate) fn console(&self) -> &Console {
+    pub fn console(&self) -> &Console {
         &self.base.console
     }
 
     /// Creates one object and session for each kind, named `PATH#0`, `PATH#1`, …
-    pub(crate) async fn create_contenders(&self, path: &str, kinds: &[&str], options: Value) -> Vec<String> {
+    pub async fn create_contenders(&self, path: &str, kinds: &[&str], options: Value) -> Vec<String> {
         let mut names = Vec::new();
         for (number, kind) in kinds.iter().enumerate() {
             let name = format!("{path}#{number}");
@@ -47,7 +50,7 @@ impl LockFixture {
     }
 
     /// Acquires in this order. The first contender holds.
-    pub(crate) async fn queue_contenders(&self, path: &str, kinds: &[&str], options: Value) -> Vec<String> {
+    pub async fn queue_contenders(&self, path: &str, kinds: &[&str], options: Value) -> Vec<String> {
         let names = self.create_contenders(path, kinds, options).await;
         let objects: Vec<&str> = names.iter().map(String::as_str).collect();
         self.peer.queue_up(&self.base.client().await, path, &objects).await;
@@ -55,7 +58,7 @@ impl LockFixture {
     }
 
     /// The lock, once holders, waiters and watches match what the library and the server report.
-    pub(crate) async fn verified_lock(&self, path: &str) -> Lock {
+    pub async fn verified_lock(&self, path: &str) -> Lock {
         eventually(&format!("the watches at {path} match"), TIMEOUT, async || {
             let lock = matching_lock(self.console(), &self.peer, path).await;
             let watches = self.watches().await;
@@ -80,13 +83,13 @@ impl LockFixture {
     }
 
     /// Waits until the lock has these holders and waiters, in this order.
-    pub(crate) async fn wait_for_order(&self, path: &str, holders: &[&str], waiters: &[&str]) -> Lock {
+    pub async fn wait_for_order(&self, path: &str, holders: &[&str], waiters: &[&str]) -> Lock {
         let matches =
             |lock: &Lock| identities(&lock.holders) == holders && identities(&lock.waiters) == waiters;
         self.console().wait_for_lock(path, matches).await
     }
 
-    pub(crate) async fn wait_for_depth(&self, path: &str, depth: u32, in_flight: Option<u32>) -> QueueBody {
+    pub async fn wait_for_depth(&self, path: &str, depth: u32, in_flight: Option<u32>) -> QueueBody {
         eventually(&format!("{path} has {depth} items"), TIMEOUT, async || {
             match self.console().queue(path).await {
                 Some(body) if (body.queue.depth, body.queue.in_flight) == (depth, in_flight) => Ok(body),
@@ -97,12 +100,12 @@ impl LockFixture {
     }
 
     /// In the order that the console shows.
-    pub(crate) async fn item_texts(&self, path: &str) -> Vec<String> {
+    pub async fn item_texts(&self, path: &str) -> Vec<String> {
         let items = self.console().items(path).await;
         items.iter().map(|item| item.preview.text().unwrap_or_default().to_owned()).collect()
     }
 
-    pub(crate) async fn take_items(&self, queue: &str, count: usize) -> Vec<String> {
+    pub async fn take_items(&self, queue: &str, count: usize) -> Vec<String> {
         let mut taken = Vec::new();
         for _ in 0..count {
             taken.push(self.peer.take(queue).await.as_str().unwrap_or("nothing").to_owned());
@@ -111,7 +114,7 @@ impl LockFixture {
     }
 
     /// A barrier is one znode that clients watch. It has no holder, so it is not a lock.
-    pub(crate) async fn verify_barrier(&self, path: &str, kind: &str) {
+    pub async fn verify_barrier(&self, path: &str, kind: &str) {
         let names = self.create_contenders(path, &[kind; 2], json!({})).await;
         self.peer.command(json!({"do": "close", "object": names[0]})).await;
         self.peer.start_acquiring(&names[1]).await;
@@ -127,7 +130,7 @@ impl LockFixture {
     }
 
     /// Three clients enter a double barrier and leave it again.
-    pub(crate) async fn verify_double_barrier(&self, path: &str, library: &str, kind: &str) {
+    pub async fn verify_double_barrier(&self, path: &str, library: &str, kind: &str) {
         let peer = &self.peer;
         let names = self.create_contenders(path, &[kind; 3], json!({"members": 3})).await;
         for (index, name) in names[..2].iter().enumerate() {
@@ -156,22 +159,22 @@ impl LockFixture {
     }
 
     /// Waits until the mirror contains the znode, and checks that it is neither a lock nor a queue.
-    pub(crate) async fn assert_not_recognised(&self, path: &str) {
+    pub async fn assert_not_recognised(&self, path: &str) {
         self.console().wait_for_znode(path).await;
         assert_eq!(self.console().lock(path).await.map(|body| body.lock.recipe), None, "{path}");
         assert_eq!(self.console().queue(path).await.map(|body| body.queue.recipe), None, "{path}");
     }
 
-    pub(crate) async fn library_state(&self, object: &str) -> Value {
+    pub async fn library_state(&self, object: &str) -> Value {
         self.peer.command(json!({"do": "describe", "object": object})).await
     }
 
-    pub(crate) async fn session_of(&self, object: &str) -> String {
+    pub async fn session_of(&self, object: &str) -> String {
         self.peer.report().await.get(object).expect("an object in the report").session.clone()
     }
 
     /// The sessions that watch each path, according to the server. It does not report watches on children.
-    pub(crate) async fn watches(&self) -> BTreeMap<String, BTreeSet<String>> {
+    pub async fn watches(&self) -> BTreeMap<String, BTreeSet<String>> {
         let reply = self.base.zookeeper.four_letter_word("wchp").await.expect("the server answers");
 
         // Each path is followed by its sessions, indented.
@@ -186,7 +189,7 @@ impl LockFixture {
     }
 
     /// Releases a lock, and waits until others hold it.
-    pub(crate) async fn hand_over(&self, from: &str, to: &[&str]) {
+    pub async fn hand_over(&self, from: &str, to: &[&str]) {
         self.peer.release(from).await.expect("the library releases the lock");
         for object in to {
             self.peer.wait_for_state(object, ObjectState::Holding).await;
@@ -194,14 +197,14 @@ impl LockFixture {
     }
 
     /// `holder` is the position of the holder to release.
-    pub(crate) async fn force_release(&self, path: &str, holder: usize) -> Plan {
+    pub async fn force_release(&self, path: &str, holder: usize) -> Plan {
         let lock = matching_lock(self.console(), &self.peer, path).await;
         let member = lock.holders[holder].clone();
         self.assert_planned_effects(&[path], &release_action(&member), &[member.session.unwrap()]).await
     }
 
     /// Evicts the session of an object.
-    pub(crate) async fn evict(&self, paths: &[&str], object: &str) -> Plan {
+    pub async fn evict(&self, paths: &[&str], object: &str) -> Plan {
         for path in paths {
             matching_lock(self.console(), &self.peer, path).await;
         }
@@ -249,7 +252,7 @@ impl LockFixture {
     }
 
     /// The old holder releases a lock that it has lost. This succeeds, and the new holder keeps the lock.
-    pub(crate) async fn release_lost_lock(&self, path: &str, object: &str) {
+    pub async fn release_lost_lock(&self, path: &str, object: &str) {
         let before = holder_paths(self, path).await;
         self.peer.release(object).await.unwrap_or_else(|error| panic!("{object} cannot release: {error}"));
         let lock = matching_lock(self.console(), &self.peer, path).await;
@@ -264,7 +267,7 @@ impl LockFixture {
     }
 
     /// Releases the holder twice by force, then uses the lock normally.
-    pub(crate) async fn force_release_down_the_queue(&self, path: &str, kind: &str) {
+    pub async fn force_release_down_the_queue(&self, path: &str, kind: &str) {
         let names = self.queue_contenders(path, &[kind; 3], json!({})).await;
         let plan = self.force_release(path, 0).await;
         let expected = "old_holder_not_told no_undo next_holder still_waiting old_release session_lives";
@@ -281,7 +284,7 @@ impl LockFixture {
     }
 
     /// A writer acquires after the last reader before it. Readers behind a writer acquire together.
-    pub(crate) async fn force_release_readers_and_writers(&self) {
+    pub async fn force_release_readers_and_writers(&self) {
         let path = "/freed/readers";
         let names = self.queue_contenders(path, &["ReadLock", "ReadLock", "WriteLock"], json!({})).await;
         let first = self.force_release(path, 0).await;
@@ -320,30 +323,30 @@ fn expected_watch(path: &str, waiter: &Member) -> Option<(String, BTreeSet<Strin
     Some((session, watched.filter(|watched| !children(watched)).into_iter().collect()))
 }
 
-pub(crate) fn identities(members: &[Member]) -> Vec<&str> {
+pub fn identities(members: &[Member]) -> Vec<&str> {
     members.iter().map(|member| member.identity.as_deref().unwrap_or("nobody")).collect()
 }
 
 /// Holders first.
-pub(crate) fn contender_names(lock: &Lock) -> Vec<&str> {
+pub fn contender_names(lock: &Lock) -> Vec<&str> {
     [identities(&lock.holders), identities(&lock.waiters)].concat()
 }
 
 /// Holders first.
-pub(crate) fn contender_paths(lock: &Lock) -> Vec<&str> {
+pub fn contender_paths(lock: &Lock) -> Vec<&str> {
     lock.holders.iter().chain(&lock.waiters).map(|member| member.path.as_str()).collect()
 }
 
-pub(crate) fn strings(reply: &Value) -> Vec<&str> {
+pub fn strings(reply: &Value) -> Vec<&str> {
     reply.as_array().expect("a list").iter().map(|text| text.as_str().expect("a text")).collect()
 }
 
-pub(crate) fn assert_states(members: &[Member], state: MemberState) {
+pub fn assert_states(members: &[Member], state: MemberState) {
     assert!(members.iter().all(|member| member.state == state), "{members:?}");
 }
 
 /// Waits until the console shows the holders and waiters that the library reports.
-pub(crate) async fn matching_lock(console: &Console, peer: &Peer, path: &str) -> Lock {
+pub async fn matching_lock(console: &Console, peer: &Peer, path: &str) -> Lock {
     eventually(&format!("{path} matches {}", peer.library), TIMEOUT, async || {
         let report = peer.report().await;
         let lock = console.lock(path).await.ok_or("no lock")?.lock;
@@ -358,12 +361,12 @@ fn session_ids(members: &[Member]) -> BTreeSet<String> {
     members.iter().filter_map(|member| member.session).map(|session| session.to_string()).collect()
 }
 
-pub(crate) fn release_action(holder: &Member) -> Action {
+pub fn release_action(holder: &Member) -> Action {
     Action::Release(holder.into())
 }
 
 /// Warnings first, then effects.
-pub(crate) fn clause_codes(plan: &Plan) -> Vec<&str> {
+pub fn clause_codes(plan: &Plan) -> Vec<&str> {
     plan.warnings.iter().chain(&plan.effects).map(|clause| clause.code.as_str()).collect()
 }
 
@@ -376,4 +379,12 @@ async fn holder_paths(fixture: &LockFixture, path: &str) -> BTreeSet<String> {
 fn session_in(sentence: &str) -> String {
     let start = sentence.find("0x").unwrap_or_else(|| panic!("no session in {sentence}"));
     sentence[start..start + 18].to_owned()
+}
+
+pub async fn wait_for_cure(fixture: &LockFixture, path: &str, limit: Duration) -> Remedy {
+    eventually(&format!("a cure of {path} is offered"), limit, async || {
+        let cures = fixture.console().lock(path).await.and_then(|lock| lock.cures).unwrap_or_default();
+        cures.into_iter().next().ok_or(())
+    })
+    .await
 }

@@ -2,13 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use harness::lock_fixture::matching_lock;
 use harness::stream::StreamClient;
 use harness::{Fixture, Peer, wait};
 use serde_json::{Value, json};
 use zooscope_protocol::lock::{Lock, LockSort};
 use zooscope_protocol::{Content, View};
-
-use crate::lock_fixture::matching_lock;
 
 /// Name, kind and number of contenders.
 const LOCKS: [(&str, &str, usize); 4] =
@@ -95,5 +94,5 @@ async fn console_matches_clients_after_churn() {
         })
         .await;
     let observer = fixture.client().await;
-    crate::mirror::assert_matches_tree(&fixture.console, &observer, "/churn", Duration::from_secs(5)).await;
+    harness::tree::assert_matches_tree(&fixture.console, &observer, "/churn", Duration::from_secs(5)).await;
 }

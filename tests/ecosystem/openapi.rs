@@ -2,20 +2,19 @@
 
 use std::process::Command;
 
+use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::requirements::{installed, require_file};
 use harness::user::token_config;
 use harness::wait::env_count;
-use harness::{run, write_private_file};
+use harness::{Fixture, run, write_private_file};
 use serde_json::json;
-
-use crate::auth::start_with_users;
-use crate::queue_fixture::{create_items, dead_letter_action};
 
 #[tokio::test]
 async fn responses_match_openapi_document() {
     let library = installed("schemathesis");
     require_file(&library);
-    let fixture = start_with_users(&token_config("token").replace("'viewer'", "'admin'")).await;
+    let fixture =
+        Fixture::start_with_users("", &token_config("token").replace("'viewer'", "'admin'"), "").await;
     let kazoo = fixture.kazoo().await;
     let client = fixture.client().await;
     let session = kazoo.create_client("a", "Lock", "/lock", json!({})).await;

@@ -2,26 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use harness::zookeeper::{PERSISTENT, PERSISTENT_SEQUENTIAL};
-use harness::{Console, TIMEOUT, eventually};
 use zookeeper_client::Client;
 use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::{Action, Item, RefusalCode, Target};
 
-pub(crate) fn dead_letter_action(item: &Item) -> Action {
+use crate::zookeeper::{PERSISTENT, PERSISTENT_SEQUENTIAL};
+use crate::{Console, TIMEOUT, eventually};
+
+pub fn dead_letter_action(item: &Item) -> Action {
     Action::DeadLetter(DeadLetter { target: item.into(), to: None })
 }
 
-pub(crate) fn requeue_action(item: &Item) -> Action {
+pub fn requeue_action(item: &Item) -> Action {
     Action::Requeue(Target::from(item).into())
 }
 
-pub(crate) async fn refusal_code(console: &Console, action: &Action) -> RefusalCode {
+pub async fn refusal_code(console: &Console, action: &Action) -> RefusalCode {
     console.plan(action).await.unwrap_err().code
 }
 
 /// Creates items like kazoo does: `PATH/entry-100-NUMBER` with the data `LABEL NUMBER`.
-pub(crate) async fn create_items(client: &Client, path: &str, label: &str, count: usize) {
+pub async fn create_items(client: &Client, path: &str, label: &str, count: usize) {
     client.mkdir(path, &PERSISTENT).await.unwrap();
     for start in (0..count).step_by(100) {
         let mut writer = client.new_multi_writer();
@@ -34,7 +35,7 @@ pub(crate) async fn create_items(client: &Client, path: &str, label: &str, count
 }
 
 /// Counts the items in these directories by their data.
-pub(crate) async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<String, usize> {
+pub async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<String, usize> {
     let mut found = BTreeMap::new();
     for directory in directories {
         for name in child_names(client, directory).await {
@@ -55,7 +56,7 @@ pub(crate) async fn count_items(client: &Client, directories: &[&str]) -> BTreeM
 }
 
 /// Empty if the directory does not exist. Retries after connection errors.
-pub(crate) async fn child_names(client: &Client, directory: &str) -> Vec<String> {
+pub async fn child_names(client: &Client, directory: &str) -> Vec<String> {
     eventually(&format!("the children of {directory} can be read"), TIMEOUT, async || {
         match client.list_children(directory).await {
             Err(zookeeper_client::Error::NoNode) => Ok(Vec::new()),

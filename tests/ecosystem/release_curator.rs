@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use harness::lock_fixture::{LockFixture, clause_codes, matching_lock, release_action};
 use harness::{ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::action::SessionTarget;
@@ -9,7 +10,6 @@ use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{Action, Lock, MemberState, RefusalCode, Target};
 
 use crate::curator_recipes::{fixture, queue_for_leases, wait_for_pending_lease};
-use crate::lock_fixture::{LockFixture, clause_codes, matching_lock, release_action};
 
 #[tokio::test]
 async fn released_mutex_passes_down_its_queue() {

@@ -6,6 +6,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use harness::alert_receiver::AlertReceiver;
+use harness::lock_fixture::release_action;
+use harness::queue_fixture::create_items;
 use harness::requirements::{package_file, require_program};
 use harness::service::{Service, unused_port};
 use harness::zookeeper::{EPHEMERAL, kazoo_contender, options};
@@ -14,9 +16,6 @@ use serde_json::{Value, json};
 use zooscope_demo::ClientLog;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_protocol::view::Deadlock;
-
-use crate::lock_fixture::release_action;
-use crate::queue_fixture::create_items;
 
 const RULES: &str = include_str!("../../server/packaging/prometheus/zooscope.rules.yml");
 const DASHBOARD: &str = include_str!("../../server/packaging/grafana/zooscope.json");

@@ -1,0 +1,12 @@
+//! `make test-ecosystem`: the console with Curator, reverse proxies, Prometheus, Schemathesis and libfaketime.
+
+mod clock_jumps;
+mod curator_cures;
+mod curator_items;
+mod curator_queues;
+mod curator_recipes;
+mod curator_waits;
+mod metrics;
+mod openapi;
+mod release_curator;
+mod reverse_proxies;

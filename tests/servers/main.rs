@@ -1,0 +1,4 @@
+//! `make test-servers`: ensembles, other ZooKeeper versions, and optional parts of the server such as the AdminServer.
+
+mod disconnected_consumer;
+mod sessions;
