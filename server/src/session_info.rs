@@ -32,13 +32,15 @@ use crate::metrics::Metrics;
 use crate::mirror::Mirror;
 use demand::RequestedInfo;
 use merge::{OwnSession, SessionMerger};
-use responses::{WatchFilter, Watchers, belongs_to_lock};
+use responses::{OwnerFilter, WatchFilter, Watchers, belongs_to_lock};
 use server::{PolledServer, ServerAnswer, WatchersResult};
 
 /// The shortest time between two queries for sessions.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The shortest time between two queries for watches.
 pub const WATCHES_INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest time between two queries for the owners of unreadable znodes.
+const OWNERS_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest time between two queries for the watches of directories that may be locks.
 const CANDIDATES_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_CANDIDATES: usize = 64;
@@ -67,6 +69,8 @@ pub struct SessionPoller {
     watches: BTreeMap<ZnodePath, LockWatches>,
     /// For each server, why its watches are unknown.
     watch_errors: Vec<Option<String>>,
+    owners_at: Option<Instant>,
+    owners: BTreeMap<ZnodePath, SessionId>,
     candidates_at: Option<Instant>,
     /// Selects the next candidates if there are more than fit into a query.
     candidate_rounds: usize,
@@ -103,6 +107,8 @@ impl SessionPoller {
             watches_at: None,
             watches: BTreeMap::new(),
             watch_errors: vec![None; connect.servers().len()],
+            owners_at: None,
+            owners: BTreeMap::new(),
             candidates_at: None,
             candidate_rounds: 0,
         };
@@ -115,6 +121,10 @@ impl SessionPoller {
             let due = self.due_queries(&requested);
             if due.sessions || !due.locks.is_empty() {
                 self.query_servers(due).await;
+                continue;
+            }
+            if requested.owners && self.owners_at.is_none_or(|at| at.elapsed() >= OWNERS_INTERVAL) {
+                self.query_owners().await;
                 continue;
             }
             let next_poll = OptionFuture::from(self.next_poll(&requested).map(|at| sleep_until(at.into())));
@@ -158,7 +168,8 @@ impl SessionPoller {
         let intervals = requested.locks.iter().map(|path| self.watches_interval(requested, path));
         let watches = intervals.filter_map(|interval| Some(self.watches_at? + interval));
         let discard = sessions_at.filter(|_| self.has_report()).map(|at| at + MAX_AGE);
-        watches.chain(sessions).chain(discard).min()
+        let owners = self.owners_at.filter(|_| requested.owners).map(|at| at + OWNERS_INTERVAL);
+        watches.chain(sessions).chain(owners).chain(discard).min()
     }
 
     fn has_report(&self) -> bool {
@@ -189,11 +200,12 @@ impl SessionPoller {
             self.watches_at = Some(now.instant);
         }
         let filter = &WatchFilter { chroot: self.chroot.clone(), locks };
+        let unreadable = &if due.sessions { self.start_owners_query() } else { OwnerFilter::default() };
         let mut watchers = vec![None; self.servers.len()];
         // Moved out of `self`, so that answers can be published while other servers are still being queried.
         let mut servers = std::mem::take(&mut self.servers);
         let queries = servers.iter_mut().enumerate().map(|(index, server)| async move {
-            let answer = if due.sessions { Some(server.sessions().await) } else { None };
+            let answer = if due.sessions { Some(server.sessions(unreadable).await) } else { None };
             let watchers = if filter.locks.is_empty() { None } else { Some(server.watches(filter).await) };
             (index, answer, watchers)
         });
@@ -217,10 +229,38 @@ impl SessionPoller {
         }
         drop(queries);
         self.servers = servers;
+        if due.sessions {
+            let dump = self.owners_source().and_then(|index| self.answers[index].dump.as_ref());
+            self.owners = dump.map(|dump| dump.owners.clone()).unwrap_or_default();
+        }
         if !filter.locks.is_empty() {
             self.store_watches(&filter.locks, watchers, now.time);
         }
         self.publish(due.sessions, own);
+    }
+
+    /// Asks one server, because each has all ephemeral znodes.
+    async fn query_owners(&mut self) {
+        let unreadable = self.start_owners_query();
+        let Some(index) = self.owners_source() else { return };
+
+        if let Some(dump) = self.servers[index].dump(&unreadable).await {
+            self.owners = dump.owners;
+            self.publish(false, None);
+        }
+    }
+
+    fn start_owners_query(&mut self) -> OwnerFilter {
+        self.demand.clear_owners_request();
+        self.owners_at = Some(Instant::now());
+        OwnerFilter { chroot: self.chroot.clone(), tree: self.mirror.current().tree.clone() }
+    }
+
+    /// The index of a server that answers `dump`. The mirror's own server is preferred, because others may be behind the mirror.
+    fn owners_source(&self) -> Option<usize> {
+        let own = self.mirror.session().and_then(|session| session.server());
+        let answering = (0..self.answers.len()).filter(|index| self.answers[*index].dump.is_some());
+        answering.min_by_key(|index| Some(&self.servers[*index].server) != own.as_ref())
     }
 
     /// The console's own session, after a request. Its expiry calibrates the servers' clocks.
@@ -262,6 +302,7 @@ impl SessionPoller {
             clients: self.clients.clone(),
             sources: sources.collect(),
             watches: self.watches.clone(),
+            owners: self.owners.clone(),
         }));
     }
 }

@@ -14,6 +14,8 @@ pub struct SessionReport {
     pub sources: Vec<SessionSource>,
     /// The watches at the requested locks.
     pub watches: BTreeMap<ZnodePath, LockWatches>,
+    /// The owners of the ephemeral znodes that the console may not read, from `dump`. Empty if no server answers it.
+    pub owners: BTreeMap<ZnodePath, SessionId>,
 }
 
 /// The data and exists watches at one lock. Servers do not report child watches.

@@ -15,8 +15,8 @@ use serde::de::DeserializeOwned;
 use zooscope_protocol::SessionId;
 
 use super::responses::{
-    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, QueryError, SessionDump,
-    WatchFilter, Watchers, normalize_address, printable_word,
+    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter, QueryError,
+    SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
 };
 
 /// Shorter than the 30 s after which Jetty closes an idle connection.
@@ -48,8 +48,9 @@ impl AdminServer {
     }
 
     /// The sessions of the ensemble.
-    pub(super) async fn dump(&self) -> Result<SessionDump, QueryError> {
-        self.query("dump", MAX_ANSWER_MIB, SessionsByExpiry::into_dump).await
+    pub(super) async fn dump(&self, filter: &OwnerFilter) -> Result<SessionDump, QueryError> {
+        let filter = filter.clone();
+        self.query("dump", MAX_ANSWER_MIB, move |answer: SessionsByExpiry| answer.into_dump(&filter)).await
     }
 
     /// The watches on this server that match the filter.
@@ -135,6 +136,8 @@ struct ConnectionInfo {
 #[derive(Debug, Deserialize)]
 struct SessionsByExpiry {
     expiry_time_to_session_ids: BTreeMap<i64, Vec<i64>>,
+    #[serde(default)]
+    session_id_to_ephemeral_paths: BTreeMap<i64, Vec<String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -167,10 +170,15 @@ impl ConnectionInfo {
 }
 
 impl SessionsByExpiry {
-    fn into_dump(self) -> SessionDump {
+    fn into_dump(self, filter: &OwnerFilter) -> SessionDump {
+        let owners = self.session_id_to_ephemeral_paths.iter().flat_map(|(id, paths)| {
+            paths.iter().filter_map(|path| Some((filter.matching_path(path)?, SessionId(*id))))
+        });
+        let owners = owners.collect();
+
         let expiries = self.expiry_time_to_session_ids.into_iter();
         let by_session = |(at, ids): (i64, Vec<i64>)| ids.into_iter().map(move |id| (SessionId(id), at));
-        SessionDump { expiries: expiries.flat_map(by_session).collect(), ..SessionDump::default() }
+        SessionDump { expiries: expiries.flat_map(by_session).collect(), owners, ..SessionDump::default() }
     }
 }
 
@@ -215,17 +223,20 @@ mod tests {
         ] {
             let server = start_server(status, body.to_vec()).await;
             assert_eq!(server.connections().await, Err(error));
-            assert_eq!(server.dump().await, Err(error));
+            assert_eq!(server.dump(&OwnerFilter::default()).await, Err(error));
             assert_eq!(server.watches(&filter).await, Err(error));
         }
         let closed_port = AdminServer::new("http://127.0.0.1:1/commands".to_owned());
-        assert_eq!(closed_port.dump().await, Err(QueryError::Unreachable));
+        assert_eq!(closed_port.dump(&OwnerFilter::default()).await, Err(QueryError::Unreachable));
     }
 
     #[tokio::test]
     async fn endless_answer_is_rejected() {
         let server = start_server(StatusCode::OK, vec![b' '; 17 * 1024 * 1024]).await;
-        assert_eq!(server.dump().await, Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB)));
+        assert_eq!(
+            server.dump(&OwnerFilter::default()).await,
+            Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB))
+        );
     }
 
     #[test]
@@ -274,7 +285,12 @@ mod tests {
 
     fn describe_dump(name: &str) -> Vec<String> {
         let expiries: SessionsByExpiry = serde_json::from_str(&fixtures::read(name)).expect(name);
-        expiries.into_dump().expiries.iter().map(|(session, at)| format!("{session} {at}")).collect()
+        expiries
+            .into_dump(&OwnerFilter::default())
+            .expiries
+            .iter()
+            .map(|(session, at)| format!("{session} {at}"))
+            .collect()
     }
 
     #[test]
@@ -295,6 +311,14 @@ mod tests {
             describe_dump("zk-3.8.0-ensemble/server3-leader-admin-dump.json"),
             ["0x01000025fb8e0000 2506000", "0x02000025fb8e0000 2507000", "0x03000025fba20000 2507000"]
         );
+    }
+
+    #[test]
+    fn dump_names_owners_of_unreadable_znodes() {
+        let (filter, path) = fixtures::unreadable_order("5a5182c1efe44e31ace89f62ddd0b4da__lock__0000000001");
+        let answer: SessionsByExpiry =
+            serde_json::from_str(&fixtures::read("zk-3.9.3/admin-dump.json")).unwrap();
+        assert_eq!(answer.into_dump(&filter).owners, [(path, SessionId(0x1000008cb940006))].into());
     }
 
     fn describe_watches(server: &str, lock: &str) -> Vec<String> {

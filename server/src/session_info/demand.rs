@@ -29,6 +29,7 @@ struct Requests {
     sessions: Option<Instant>,
     locks: BTreeMap<ZnodePath, Instant>,
     watches_since: Timestamp,
+    owners: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,6 +39,8 @@ pub(super) struct RequestedInfo {
     pub(super) locks: Vec<ZnodePath>,
     /// Watches that were reported earlier must be queried again.
     pub(super) watches_since: Timestamp,
+    /// Whether the owners of unreadable znodes must be queried again.
+    pub(super) owners: bool,
 }
 
 impl Demand {
@@ -49,6 +52,18 @@ impl Demand {
     /// Requests the details of all sessions, without watches.
     pub fn request_sessions(&self) {
         self.request_watches(None, Timestamp::default(), Instant::now());
+    }
+
+    /// Requests the owners of the unreadable znodes in the newest published revision. The request waits until session details are
+    /// needed.
+    pub fn request_owners(&self) {
+        self.0.requests.lock().owners = true;
+        self.0.changed.notify_one();
+    }
+
+    /// Must be called before the mirror is read for the query, so that no request is lost.
+    pub(super) fn clear_owners_request(&self) {
+        self.0.requests.lock().owners = false;
     }
 
     fn request_at(&self, view: &View, now: Instant) {
@@ -90,8 +105,10 @@ impl Demand {
     pub(super) fn current(&self, now: Instant) -> RequestedInfo {
         let mut requests = self.0.requests.lock();
         requests.locks.retain(|_, at| now.duration_since(*at) < REQUEST_LIFETIME);
+        let sessions = requests.sessions.is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME);
         RequestedInfo {
-            sessions: requests.sessions.is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME),
+            sessions,
+            owners: sessions && requests.owners,
             locks: requests.locks.keys().cloned().collect(),
             watches_since: requests.watches_since,
         }
@@ -124,6 +141,18 @@ mod tests {
         assert_eq!(demand.current(later).locks.len(), 1);
         assert!(demand.current(start + REQUEST_LIFETIME).sessions);
         assert_eq!(demand.current(later + REQUEST_LIFETIME), RequestedInfo::default());
+    }
+
+    #[test]
+    fn owners_request_waits_for_demand() {
+        let demand = Demand::default();
+        let start = Instant::now();
+        demand.request_owners();
+        assert!(!demand.current(start).owners);
+        demand.request_at(&View::Waits, start);
+        assert!(demand.current(start).owners);
+        demand.clear_owners_request();
+        assert!(!demand.current(start).owners);
     }
 
     #[test]

@@ -2,7 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::responses::{ClientConnection, Watchers};
+use zooscope_model::{Record, Tree};
+use zooscope_protocol::ZnodePath;
+
+use super::responses::{ClientConnection, OwnerFilter, Watchers};
 
 /// The prefix of the recorded files, and the connections that they list.
 pub(super) const CONNECTIONS: [(&str, &[&str]); 6] = [
@@ -56,6 +59,16 @@ pub(super) const WATCHES: [(&str, &[&str]); 5] = [
         &["/locks/ens/3f38d33de9fb4ab589358fb7fe722376__lock__0000000001 0x03000025fba20000"],
     ),
 ];
+
+/// The filter of a console with the chroot `/locks` that may not read one contender of `/locks/orders`, and that contender's path.
+pub(super) fn unreadable_order(name: &str) -> (OwnerFilter, ZnodePath) {
+    let lock = ZnodePath::parse("/orders").unwrap();
+    let path = lock.child(name).unwrap();
+    let mut tree = Tree::default();
+    tree.put(&lock, Record::default());
+    tree.put(&path, Record { readable: false, ..Record::default() });
+    (OwnerFilter { chroot: ZnodePath::parse("/locks").unwrap(), tree }, path)
+}
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/server-answers")

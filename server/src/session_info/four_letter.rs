@@ -8,8 +8,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use super::responses::{
-    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, QueryError, SessionDump,
-    WatchFilter, Watchers, normalize_address, printable_word,
+    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter, QueryError,
+    SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
 };
 use crate::zookeeper::Server;
 
@@ -21,8 +21,8 @@ pub(super) async fn connections(server: &Server) -> Result<Vec<ClientConnection>
 }
 
 /// The sessions of the ensemble.
-pub(super) async fn dump(server: &Server) -> Result<SessionDump, QueryError> {
-    let mut parser = DumpParser::default();
+pub(super) async fn dump(server: &Server, filter: &OwnerFilter) -> Result<SessionDump, QueryError> {
+    let mut parser = DumpParser { filter: filter.clone(), ..DumpParser::default() };
     query(server, "dump", MAX_ANSWER_MIB, |line| parser.push_line(line)).await?;
     parser.finish().ok_or(QueryError::InvalidAnswer)
 }
@@ -110,10 +110,13 @@ fn parse_connection(line: &str) -> Option<Option<ClientConnection>> {
 /// `LearnerSessionTracker.dumpSessions`), then the ephemeral znodes, then since 3.5 the connections of this server.
 #[derive(Debug, Default)]
 struct DumpParser {
+    filter: OwnerFilter,
     section: Section,
     dump: SessionDump,
     /// The expiry of the sessions that follow.
     expiry: Option<i64>,
+    /// The owner of the znodes that follow.
+    owner: Option<SessionId>,
     is_valid: bool,
 }
 
@@ -136,7 +139,8 @@ impl DumpParser {
                 self.dump.connections.get_or_insert_default();
             }
             _ => match self.section {
-                Section::Preamble | Section::Ephemerals => {}
+                Section::Preamble => {}
+                Section::Ephemerals => self.push_ephemeral(line),
                 Section::Sessions => self.push_session(line),
                 Section::Connections => {
                     self.dump.connections.get_or_insert_default().extend(parse_dump_connection(line));
@@ -147,6 +151,14 @@ impl DumpParser {
 
     fn finish(self) -> Option<SessionDump> {
         self.is_valid.then_some(self.dump)
+    }
+
+    /// Parses `0x…:`, which is followed by `\tPATH` for each znode of the session (`DataTree.dumpEphemerals`).
+    fn push_ephemeral(&mut self, line: &str) {
+        match line.strip_prefix('\t') {
+            Some(path) => self.dump.owners.extend(self.filter.matching_path(path).zip(self.owner)),
+            None => self.owner = line.strip_suffix(':').and_then(|id| id.parse().ok()),
+        }
     }
 
     fn push_session(&mut self, line: &str) {
@@ -284,7 +296,7 @@ mod tests {
             let server = start_server(answer.to_vec()).await;
             let filter = WatchFilter { chroot: ZnodePath::root(), locks: Vec::new() };
             assert_eq!(connections(&server).await, Err(error));
-            assert_eq!(dump(&server).await, Err(error));
+            assert_eq!(dump(&server, &OwnerFilter::default()).await, Err(error));
             assert_eq!(watches(&server, &filter).await, Err(error));
         }
     }
@@ -292,7 +304,10 @@ mod tests {
     #[tokio::test]
     async fn endless_answer_is_rejected() {
         let server = start_server(vec![b'x'; 17 * 1024 * 1024]).await;
-        assert_eq!(dump(&server).await, Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB)));
+        assert_eq!(
+            dump(&server, &OwnerFilter::default()).await,
+            Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB))
+        );
     }
 
     fn parse_connections(text: &str) -> Option<Vec<ClientConnection>> {
@@ -400,6 +415,19 @@ mod tests {
             [(0x1000025fb8e0000, at), (0x2000025fb8e0000, at + 1_000), (0x3000025fba20000, at + 1_000)];
         assert_eq!(dump.expiries, by_session(&expected));
         assert_eq!(format_connections(&dump), ["3000025fba20000 127.0.0.1:41918"]);
+    }
+
+    #[test]
+    fn dump_names_owners_of_unreadable_znodes() {
+        for (server, name, owner) in [
+            ("zk-3.4.14", "2e57fba797b94c53881c7807554d6490__lock__0000000001", 0x1000038be680002),
+            ("zk-3.9.3", "5a5182c1efe44e31ace89f62ddd0b4da__lock__0000000001", 0x1000008cb940006),
+        ] {
+            let (filter, path) = fixtures::unreadable_order(name);
+            let mut parser = DumpParser { filter, ..DumpParser::default() };
+            fixtures::read(&format!("{server}/4lw-dump.txt")).lines().for_each(|line| parser.push_line(line));
+            assert_eq!(parser.finish().unwrap().owners, [(path, SessionId(owner))].into());
+        }
     }
 
     #[test]

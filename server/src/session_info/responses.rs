@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv6Addr, SocketAddr};
 
+use zooscope_model::Tree;
 use zooscope_protocol::{SessionId, ZnodePath};
 
 pub(super) const MAX_ANSWER_MIB: usize = 16;
@@ -31,6 +32,15 @@ pub(super) struct SessionDump {
     pub(super) timeouts: BTreeMap<SessionId, u32>,
     /// The connections of this server, if the answer lists them.
     pub(super) connections: Option<Vec<ClientConnection>>,
+    /// The owners of the ephemeral znodes that match the [`OwnerFilter`].
+    pub(super) owners: BTreeMap<ZnodePath, SessionId>,
+}
+
+/// Selects the znodes of a tree that the console may not read.
+#[derive(Debug, Clone, Default)]
+pub(super) struct OwnerFilter {
+    pub(super) chroot: ZnodePath,
+    pub(super) tree: Tree,
 }
 
 /// The sessions that watch each path.
@@ -66,16 +76,27 @@ pub(super) enum QueryError {
 impl WatchFilter {
     /// Returns the path below the chroot if it belongs to one of the locks.
     pub(super) fn matching_path(&self, server_path: &str) -> Option<ZnodePath> {
-        let path = if self.chroot.is_root() {
-            server_path
-        } else {
-            match server_path.strip_prefix(self.chroot.as_str())? {
-                "" => "/",
-                rest => rest,
-            }
-        };
+        let path = below_chroot(&self.chroot, server_path)?;
         let is_selected = self.locks.iter().any(|lock| belongs_to_lock(lock, path));
         if is_selected { ZnodePath::parse(path).ok() } else { None }
+    }
+}
+
+impl OwnerFilter {
+    /// Returns the path below the chroot if its znode is unreadable.
+    pub(super) fn matching_path(&self, server_path: &str) -> Option<ZnodePath> {
+        let path = ZnodePath::parse(below_chroot(&self.chroot, server_path)?).ok()?;
+        (!self.tree.get(&path)?.readable()).then_some(path)
+    }
+}
+
+fn below_chroot<'a>(chroot: &ZnodePath, server_path: &'a str) -> Option<&'a str> {
+    if chroot.is_root() {
+        return Some(server_path);
+    }
+    match server_path.strip_prefix(chroot.as_str())? {
+        "" => Some("/"),
+        rest => rest.starts_with('/').then_some(rest),
     }
 }
 

@@ -7,7 +7,7 @@ use zooscope_protocol::{SessionSource, SourceKind};
 
 use super::admin_server::AdminServer;
 use super::four_letter;
-use super::responses::{ClientConnection, QueryError, SessionDump, WatchFilter, Watchers};
+use super::responses::{ClientConnection, OwnerFilter, QueryError, SessionDump, WatchFilter, Watchers};
 use crate::config::Cluster;
 use crate::metrics::Metrics;
 use crate::zookeeper::Server;
@@ -76,16 +76,16 @@ impl PolledServer {
     }
 
     /// Queries connections and sessions.
-    pub(super) async fn sessions(&mut self) -> ServerAnswer {
+    pub(super) async fn sessions(&mut self, filter: &OwnerFilter) -> ServerAnswer {
         let mut at = Instant::now();
-        let (mut connections, mut dump) = self.query_admin().await.unwrap_or_default();
+        let (mut connections, mut dump) = self.query_admin(filter).await.unwrap_or_default();
         let (mut by, mut problem) = (SourceKind::AdminServer, None);
         let is_complete = connections.is_some() && dump.is_some();
         if !is_complete && self.uses_four_letter_words {
             (at, by) = (Instant::now(), SourceKind::FourLetterWords);
             let (cons_answer, dump_answer) = tokio::join!(
                 self.query(four_letter::connections(&self.server)),
-                self.query(four_letter::dump(&self.server))
+                self.query(four_letter::dump(&self.server, filter))
             );
             let errors = [("cons", cons_answer.as_ref().err()), ("dump", dump_answer.as_ref().err())];
             let errors: Vec<_> =
@@ -102,6 +102,19 @@ impl PolledServer {
         }
         let source = SessionSource { server: self.server.to_string(), by, problem };
         ServerAnswer { source, connections, dump, at }
+    }
+
+    /// Repeats the `dump` of [`Self::sessions`].
+    pub(super) async fn dump(&self, filter: &OwnerFilter) -> Option<SessionDump> {
+        match &self.admin {
+            Some(Admin { server, status: AdminStatus::Available, .. }) => {
+                self.query(server.dump(filter)).await.ok()
+            }
+            _ if self.uses_four_letter_words => {
+                self.query(four_letter::dump(&self.server, filter)).await.ok()
+            }
+            _ => None,
+        }
     }
 
     /// Queries the watches in the same way as the sessions before.
@@ -125,7 +138,10 @@ impl PolledServer {
     }
 
     /// Returns `None` if the AdminServer is turned off, unavailable or another server's.
-    async fn query_admin(&mut self) -> Option<(Option<Vec<ClientConnection>>, Option<SessionDump>)> {
+    async fn query_admin(
+        &mut self,
+        filter: &OwnerFilter,
+    ) -> Option<(Option<Vec<ClientConnection>>, Option<SessionDump>)> {
         let admin = self.admin.as_ref()?;
         if let AdminStatus::Unavailable(since, _) = admin.status
             && self.uses_four_letter_words
@@ -148,7 +164,8 @@ impl PolledServer {
                 return None;
             }
         }
-        let (connections, dump) = tokio::join!(self.query(server.connections()), self.query(server.dump()));
+        let (connections, dump) =
+            tokio::join!(self.query(server.connections()), self.query(server.dump(filter)));
         self.admin.as_mut()?.status = match (&connections, &dump) {
             (Ok(_), Ok(_)) => AdminStatus::Available,
             (Err(error), _) | (_, Err(error)) => AdminStatus::Unavailable(Instant::now(), describe(error)),

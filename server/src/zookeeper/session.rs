@@ -153,6 +153,11 @@ impl SessionHandle {
         SessionId(self.client.session_id().0)
     }
 
+    /// The server of the connect string that it uses.
+    pub fn server(&self) -> Option<super::Server> {
+        self.relay.state.server.lock().clone()
+    }
+
     pub fn timeout(&self) -> Duration {
         self.client.session_timeout()
     }
