@@ -1,13 +1,16 @@
 //! Queries the servers for the client address, expiry and watches of each session.
 //!
 //! Sessions are queried at most every five seconds while a page needs them, and once a minute for the recorder. Watches are queried
-//! only for the locks of open pages, for directories that may be locks, and before a forced release.
+//! only for the locks of open pages, for directories that may be locks, and before a forced release. The members of the ensemble are
+//! read from `/zookeeper/config` with each query for sessions.
 
 mod admin_server;
 mod demand;
+mod ensemble;
 #[cfg(test)]
 mod fixtures;
 mod four_letter;
+mod members;
 mod merge;
 mod responses;
 mod server;
@@ -18,11 +21,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::OptionFuture;
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::stream::StreamExt;
 use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 use zooscope_model::{LockWatches, SessionReport};
-use zooscope_protocol::{ClientInfo, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{ClientInfo, SessionId, SessionSource, ZnodePath};
 
 pub use demand::Demand;
 
@@ -30,10 +33,12 @@ use crate::clock::ClockReading;
 use crate::config::Cluster;
 use crate::metrics::Metrics;
 use crate::mirror::Mirror;
+use crate::zookeeper::Error;
 use demand::RequestedInfo;
-use merge::{OwnSession, SessionMerger};
-use responses::{OwnerFilter, WatchFilter, Watchers, belongs_to_lock};
-use server::{PolledServer, ServerAnswer, WatchersResult};
+use ensemble::{Membership, PolledEnsemble};
+use merge::SessionMerger;
+use responses::{OwnerFilter, WatchFilter, belongs_to_lock};
+use server::{OwnSession, ServerAnswer};
 
 /// The shortest time between two queries for sessions.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -50,6 +55,12 @@ const PARTIAL_RESULTS_AFTER: Duration = Duration::from_secs(1);
 const MAX_AGE: Duration = Duration::from_secs(60);
 const OWN_SESSION_TIMEOUT: Duration = Duration::from_millis(500);
 
+const MEMBERS_UNKNOWN: &str = "The ensemble may have more servers: /zookeeper/config is missing (before ZooKeeper 3.5) or unreadable. \
+                               List all servers in the connect string. No session is shown as disconnected.";
+const LOCAL_SESSIONS: &str = "Session expiry is unknown because the ensemble uses local sessions (localSessionsEnabled): the console \
+                              needs its own session to read a server's clock, and this server does not track it. Expiry is shown \
+                              while the console is connected to the leader.";
+
 /// Queries the servers of one cluster. The mirror's follower publishes the reports.
 #[derive(Debug)]
 pub struct SessionPoller {
@@ -57,7 +68,9 @@ pub struct SessionPoller {
     mirror: Mirror,
     demand: Demand,
     reports: watch::Sender<Arc<SessionReport>>,
-    servers: Vec<PolledServer>,
+    ensemble: PolledEnsemble,
+    /// `None` if ZooKeeper did not answer it before the last query for sessions.
+    own: Option<OwnSession>,
     /// The last answer of each server.
     answers: Vec<ServerAnswer>,
     merger: SessionMerger,
@@ -67,8 +80,8 @@ pub struct SessionPoller {
     watches_at: Option<Instant>,
     /// The result of the query at `watches_at`.
     watches: BTreeMap<ZnodePath, LockWatches>,
-    /// For each server, why its watches are unknown.
-    watch_errors: Vec<Option<String>>,
+    /// Why the watches of a server are unknown, by its name.
+    watch_errors: BTreeMap<String, String>,
     owners_at: Option<Instant>,
     owners: BTreeMap<ZnodePath, SessionId>,
     candidates_at: Option<Instant>,
@@ -93,20 +106,20 @@ impl SessionPoller {
         metrics: &Metrics,
     ) -> (Self, watch::Receiver<Arc<SessionReport>>) {
         let (reports, receiver) = watch::channel(Arc::default());
-        let connect = &cluster.mirror_access.connect;
         let poller = Self {
-            chroot: connect.chroot().clone(),
+            chroot: cluster.mirror_access.connect.chroot().clone(),
             mirror,
             demand,
             reports,
-            servers: connect.servers().map(|server| PolledServer::new(server, cluster, metrics)).collect(),
-            answers: connect.servers().map(ServerAnswer::pending).collect(),
+            ensemble: PolledEnsemble::new(cluster, metrics),
+            own: None,
+            answers: Vec::new(),
             merger: SessionMerger::default(),
             clients: BTreeMap::new(),
             sessions_at: None,
             watches_at: None,
             watches: BTreeMap::new(),
-            watch_errors: vec![None; connect.servers().len()],
+            watch_errors: BTreeMap::new(),
             owners_at: None,
             owners: BTreeMap::new(),
             candidates_at: None,
@@ -183,70 +196,104 @@ impl SessionPoller {
         }
     }
 
-    /// Publishes the answers when all servers have answered, and once before if that takes long.
     async fn query_servers(&mut self, due: DueQueries) {
-        let own = self.own_session().await;
-        let now = ClockReading::now();
         if due.sessions {
-            self.sessions_at = Some(now);
-            self.answers = self.servers.iter().map(|server| ServerAnswer::pending(&server.server)).collect();
+            self.query_sessions().await;
         }
         if !due.candidates.is_empty() {
-            self.candidates_at = Some(now.instant);
+            self.candidates_at = Some(Instant::now());
             self.candidate_rounds = self.candidate_rounds.wrapping_add(1);
         }
         let locks = [due.locks, due.candidates].concat();
         if !locks.is_empty() {
-            self.watches_at = Some(now.instant);
+            self.query_watches(locks).await;
+        } else if self.watches_at.is_some_and(|at| at.elapsed() >= MAX_AGE) {
+            self.watches.clear();
         }
-        let filter = &WatchFilter { chroot: self.chroot.clone(), locks };
-        let unreadable = &if due.sessions { self.start_owners_query() } else { OwnerFilter::default() };
-        let mut watchers = vec![None; self.servers.len()];
-        // Moved out of `self`, so that answers can be published while other servers are still being queried.
-        let mut servers = std::mem::take(&mut self.servers);
-        let queries = servers.iter_mut().enumerate().map(|(index, server)| async move {
-            let answer = if due.sessions { Some(server.sessions(unreadable).await) } else { None };
-            let watchers = if filter.locks.is_empty() { None } else { Some(server.watches(filter).await) };
-            (index, answer, watchers)
-        });
-        let mut queries: FuturesUnordered<_> = queries.collect();
-        let mut published = false;
+        self.publish();
+    }
+
+    /// If some servers are slow, the answers of the others are published in the meantime.
+    async fn query_sessions(&mut self) {
+        self.refresh_members().await;
+        let now = ClockReading::now();
+        self.sessions_at = Some(now);
+        let unreadable = self.start_owners_query();
+        let mut answers = self.ensemble.pending_answers();
+
+        let own = self.own.clone();
+        // Moved out of the ensemble, so that answers can be published while other servers are still being queried.
+        let mut servers = std::mem::take(&mut self.ensemble.servers);
+        let has_members = self.ensemble.membership().has_members();
+        let mut queries = ensemble::sessions(&mut servers, has_members, &unreadable, own.as_ref());
+        let mut is_published = false;
         loop {
             tokio::select! {
-                next = queries.next() => {
-                    let Some((index, answer, found)) = next else { break };
-                    if let Some(answer) = answer {
-                        self.answers[index] = answer;
-                    }
-                    watchers[index] = found;
-                }
-                () = sleep_until((now.instant + PARTIAL_RESULTS_AFTER).into()), if !published => {
-                    published = true;
-                    // Without the watches: if some are missing, clients seem to wait for nothing.
-                    self.publish(due.sessions, own);
-                }
-            }
+                            next = queries.next() => {
+                                let Some((index, answer)) = next else { break };
+                                answers[index] = answer;
+                            }
+                            () = sleep_until((now.instant + PARTIAL_RESULTS_AFTER).into()), if !is_published => {
+                                is_published = true;
+            self.store_answers(&answers);
+                                self.publish();
+                            }
+                        }
         }
         drop(queries);
-        self.servers = servers;
-        if due.sessions {
-            let dump = self.owners_source().and_then(|index| self.answers[index].dump.as_ref());
-            self.owners = dump.map(|dump| dump.owners.clone()).unwrap_or_default();
-        }
-        if !filter.locks.is_empty() {
-            self.store_watches(&filter.locks, watchers, now.time);
-        }
-        self.publish(due.sessions, own);
+        self.ensemble.servers = servers;
+        self.store_answers(&answers);
+    }
+
+    /// Reads the members with the mirror's session. Even a refused request extends the session, whose expiry then calibrates the
+    /// servers' clocks.
+    async fn refresh_members(&mut self) {
+        self.own = None;
+        let Some(session) = self.mirror.session() else { return };
+        let config = match timeout(OWN_SESSION_TIMEOUT, session.ensemble_config()).await {
+            Ok(Ok(config)) => Some(config),
+            Ok(Err(Error::NoNode | Error::NoAuth)) => None,
+            _ => return,
+        };
+
+        let timeout_ms = i64::try_from(session.timeout().as_millis()).unwrap_or(i64::MAX);
+        let own = OwnSession { id: session.id(), timeout_ms, server: session.server() };
+        self.ensemble.update_members(config.as_deref(), &own).await;
+        self.own = Some(own);
+    }
+
+    fn store_answers(&mut self, answers: &[ServerAnswer]) {
+        self.answers = ensemble::distinct(answers);
+        let is_complete = self.ensemble.membership().is_covered_by(&self.answers);
+        self.clients = self.merger.merge(&self.answers, is_complete, self.own.as_ref(), ClockReading::now());
+        let dump = self.owners_source().and_then(|answer| answer.dump.as_ref());
+        self.owners = dump.map(|dump| dump.owners.clone()).unwrap_or_default();
+    }
+
+    async fn query_watches(&mut self, locks: Vec<ZnodePath>) {
+        let now = ClockReading::now();
+        self.watches_at = Some(now.instant);
+        let filter = WatchFilter { chroot: self.chroot.clone(), locks };
+        let found = self.ensemble.watches(&self.answers, &filter, self.own.as_ref()).await;
+
+        let reported = Arc::new(found.reported);
+        let watches_of = |lock: ZnodePath| {
+            let own = found.watchers.iter().filter(|(path, _)| belongs_to_lock(&lock, path.as_str()));
+            let by_path = own.map(|(path, sessions)| (path.clone(), sessions.clone())).collect();
+            (lock, LockWatches { at: now.time, reported: reported.clone(), by_path })
+        };
+        self.watches = filter.locks.into_iter().map(watches_of).collect();
+        self.watch_errors = found.errors;
     }
 
     /// Asks one server, because each has all ephemeral znodes.
     async fn query_owners(&mut self) {
         let unreadable = self.start_owners_query();
-        let Some(index) = self.owners_source() else { return };
+        let Some(source) = self.owners_source() else { return };
 
-        if let Some(dump) = self.servers[index].dump(&unreadable).await {
+        if let Some(dump) = self.ensemble.dump(source, &unreadable).await {
             self.owners = dump.owners;
-            self.publish(false, None);
+            self.publish();
         }
     }
 
@@ -256,53 +303,37 @@ impl SessionPoller {
         OwnerFilter { chroot: self.chroot.clone(), tree: self.mirror.current().tree.clone() }
     }
 
-    /// The index of a server that answers `dump`. The mirror's own server is preferred, because others may be behind the mirror.
-    fn owners_source(&self) -> Option<usize> {
-        let own = self.mirror.session().and_then(|session| session.server());
-        let answering = (0..self.answers.len()).filter(|index| self.answers[*index].dump.is_some());
-        answering.min_by_key(|index| Some(&self.servers[*index].server) != own.as_ref())
+    /// A server that answers `dump`. The mirror's own server is preferred, because others may be behind the mirror.
+    fn owners_source(&self) -> Option<&ServerAnswer> {
+        let is_own =
+            |answer: &ServerAnswer| self.own.as_ref().is_some_and(|own| answer.has_connection_of(own.id));
+        self.answers.iter().filter(|answer| answer.dump.is_some()).min_by_key(|answer| !is_own(answer))
     }
 
-    /// The console's own session, after a request. Its expiry calibrates the servers' clocks.
-    async fn own_session(&self) -> Option<OwnSession> {
-        let session = self.mirror.session()?;
-        timeout(OWN_SESSION_TIMEOUT, session.stat(&ZnodePath::root())).await.ok()?.ok()?;
-        let timeout_ms = i64::try_from(session.timeout().as_millis()).ok()?;
-        Some(OwnSession { id: session.id(), timeout_ms })
-    }
-
-    fn store_watches(&mut self, locks: &[ZnodePath], watchers: Vec<Option<WatchersResult>>, at: Timestamp) {
-        let complete = watchers.iter().all(|result| matches!(result, Some(Ok(_))));
-        let mut all = Watchers::new();
-        for (path, sessions) in watchers.iter().flatten().flatten().flatten() {
-            all.entry(path.clone()).or_default().extend(sessions);
-        }
-        let watches_of = |lock: &ZnodePath| {
-            let own = all.iter().filter(|(path, _)| belongs_to_lock(lock, path.as_str()));
-            let by_path = own.map(|(path, sessions)| (path.clone(), sessions.clone())).collect();
-            (lock.clone(), LockWatches { at, complete, by_path })
-        };
-        self.watches = locks.iter().map(watches_of).collect();
-        self.watch_errors = watchers.into_iter().map(|result| result.and_then(Result::err)).collect();
-    }
-
-    fn publish(&mut self, merge: bool, own: Option<OwnSession>) {
-        if merge {
-            self.clients = self.merger.merge(&self.answers, own, ClockReading::now());
-        }
-        let sources = self.answers.iter().zip(&self.watch_errors).map(|(answer, watch_error)| {
-            let mut source = answer.source.clone();
-            if !self.watches.is_empty() && source.problem.is_none() {
-                source.problem.clone_from(watch_error);
-            }
-            source
-        });
+    fn publish(&self) {
         self.reports.send_replace(Arc::new(SessionReport {
             at: self.sessions_at.map(|at| at.time).unwrap_or_default(),
             clients: self.clients.clone(),
-            sources: sources.collect(),
+            sources: self.answers.iter().map(|answer| self.source(answer)).collect(),
             watches: self.watches.clone(),
             owners: self.owners.clone(),
         }));
+    }
+
+    /// The source of an answer, with everything that the console cannot learn from this server.
+    fn source(&self, answer: &ServerAnswer) -> SessionSource {
+        let SessionSource { server, problem, .. } = &answer.source;
+        let watch_error = self.watch_errors.get(server).filter(|_| !self.watches.is_empty());
+        let lacks_clock =
+            self.own.as_ref().is_some_and(|own| self.merger.lacks_clock(answer, own, Instant::now()));
+        let lacks_members = *self.ensemble.membership() == Membership::Unknown;
+
+        let problems = [
+            problem.as_ref().or(watch_error).map(String::as_str),
+            lacks_clock.then_some(LOCAL_SESSIONS),
+            lacks_members.then_some(MEMBERS_UNKNOWN),
+        ];
+        let problems: Vec<&str> = problems.into_iter().flatten().collect();
+        SessionSource { problem: (!problems.is_empty()).then(|| problems.join(" ")), ..answer.source.clone() }
     }
 }

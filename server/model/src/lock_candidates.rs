@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::{SessionId, ZnodePath};
+use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 use crate::catalog::Catalog;
 use crate::members::{Directory, MemberKind, Members};
@@ -50,15 +50,17 @@ fn contenders<'a>(directory: &Directory<'a>) -> Option<&'a Members> {
 fn watch_predecessors(directory: &Directory<'_>, members: &Members, watches: &LockWatches) -> bool {
     const MAX_SCANNED: usize = 100;
     let owner = |name: &str| {
-        let session = directory.znode.child(name)?.stat().owner()?;
-        Some((directory.path.child(name).ok()?, session))
+        let stat = directory.znode.child(name)?.stat();
+        Some((directory.path.child(name).ok()?, stat.owner()?, stat.czxid))
     };
     let first = members.ordered.iter().take(MAX_SCANNED);
-    let owners: Option<Vec<(ZnodePath, SessionId)>> = first.map(|position| owner(&position.name)).collect();
+    let owners: Option<Vec<(ZnodePath, SessionId, Zxid)>> =
+        first.map(|position| owner(&position.name)).collect();
     owners.is_some_and(|owners| {
         owners.windows(2).all(|pair| {
-            let [(before, first), (after, second)] = pair else { return false };
-            watches.contains(*second, before) && (first == second || !watches.contains(*first, after))
+            let [(before, first, _), (after, second, czxid)] = pair else { return false };
+            let ignores_successor = watches.covers(*first, *czxid) && !watches.contains(*first, after);
+            watches.contains(*second, before) && (first == second || ignores_successor)
         })
     })
 }

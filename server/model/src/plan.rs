@@ -232,8 +232,8 @@ fn watchers_effect(state: &ClusterState, is_changed: impl Fn(&ZnodePath) -> bool
         reported.filter(|(path, _)| is_changed(path)).flat_map(|(_, sessions)| sessions).collect();
     let sentence = match watchers.len() {
         0 => return None,
-        1 => "One client watches this and is notified.".to_owned(),
-        count => format!("{count} clients watch this and are notified."),
+        1 => "At least one client watches this and is notified.".to_owned(),
+        count => format!("At least {count} clients watch this and are notified."),
     };
     Some(PlanMessage::new("watchers", sentence))
 }

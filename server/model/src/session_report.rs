@@ -2,15 +2,16 @@
 //! older than the tree beside it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
+use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath, Zxid};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SessionReport {
     /// When the servers were asked.
     pub at: Timestamp,
     pub clients: BTreeMap<SessionId, ClientInfo>,
-    /// Each server and how it answered, in the order of the connect string.
+    /// Each server and how it answered, those of the connect string first.
     pub sources: Vec<SessionSource>,
     /// The watches at the requested locks.
     pub watches: BTreeMap<ZnodePath, LockWatches>,
@@ -23,8 +24,9 @@ pub struct SessionReport {
 pub struct LockWatches {
     /// When the servers were asked.
     pub at: Timestamp,
-    /// Whether every server answered. If not, a session may have more watches.
-    pub complete: bool,
+    /// The sessions whose watches are known: their own server listed its watches while they stayed connected. Each has the last
+    /// transaction that this server had applied before. Any other session may have more watches.
+    pub reported: Arc<BTreeMap<SessionId, Zxid>>,
     /// The sessions that watch each znode at or below the lock, or in the directories of its recipe.
     pub by_path: BTreeMap<ZnodePath, BTreeSet<SessionId>>,
 }
@@ -36,6 +38,11 @@ impl SessionReport {
 }
 
 impl LockWatches {
+    /// Whether all watches of a session are known, as they were after a transaction. Only then does a missing watch mean anything.
+    pub(crate) fn covers(&self, session: SessionId, since: Zxid) -> bool {
+        self.reported.get(&session).is_some_and(|zxid| *zxid >= since)
+    }
+
     pub(crate) fn contains(&self, session: SessionId, path: &ZnodePath) -> bool {
         self.by_path.get(path).is_some_and(|sessions| sessions.contains(&session))
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use zooscope_protocol::{
-    ClusterInfo, Member, Queue, RevisionId, SessionId, Severity, Timestamp, ZnodePath, Zxid,
+    ClientInfo, ClusterInfo, Member, Queue, RevisionId, SessionId, Severity, Timestamp, ZnodePath, Zxid,
 };
 
 use crate::catalog::Catalog;
@@ -167,6 +167,15 @@ impl ClusterState {
     pub(crate) fn wedged_semaphores(&self) -> impl Iterator<Item = (&ZnodePath, &StalledLease)> {
         let is_old = |since: Timestamp| self.seconds_since(since) >= self.thresholds.wedged;
         self.history.stalled_leases.iter().filter(move |(_, stalled)| is_old(stalled.since))
+    }
+
+    /// The client of a znode's owner, if the report is recent and newer than the znode. An older report says nothing about the present:
+    /// the client was connected when it created the znode.
+    pub(crate) fn current_client(&self, owner: Option<SessionId>, created: Timestamp) -> Option<&ClientInfo> {
+        const MAX_REPORT_AGE_MS: u64 = 15_000;
+        let report = &self.session_report;
+        let is_current = report.at >= created && report.at.millis_until(self.at) <= MAX_REPORT_AGE_MS;
+        report.clients.get(&owner?).filter(|_| is_current)
     }
 
     /// The locks whose watches are known.

@@ -2,6 +2,8 @@
 //!
 //! A report is some seconds older than the tree with which it is compared, so a waiter whose predecessor has just left seems to watch
 //! nothing. Therefore a problem counts only if two successive reports show it.
+//!
+//! Watches exist only on the client's own server. A missing watch counts only if that server has reported, and already had the znode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +28,7 @@ pub(crate) enum HolderCheck {
     Failed,
     /// The next report decides.
     Pending,
-    /// Not every server reports its watches.
+    /// No server reports the watches of its session, or of a session that it waits for.
     Unavailable,
 }
 
@@ -44,8 +46,6 @@ struct LockReports {
 /// The problems that one report shows.
 #[derive(Debug, Clone, Default)]
 struct WatchProblems {
-    /// Whether every server answered. Otherwise only phantoms can be detected.
-    complete: bool,
     /// Whether the first waiter had enough time to set its watch.
     settled: bool,
     silent_waiters: BTreeMap<ZnodePath, SilentWaiter>,
@@ -54,6 +54,8 @@ struct WatchProblems {
     stuck_readers: BTreeSet<StuckReader>,
     /// Holders that wait for another contender.
     waiting_holders: BTreeSet<(ZnodePath, Zxid)>,
+    /// The result of this report alone for each holder.
+    holder_checks: BTreeMap<(ZnodePath, Zxid), HolderCheck>,
 }
 
 /// A reader of kazoo before 2.9 that watches a later writer, both identified by path and czxid. The reader looks like a waiter or
@@ -95,10 +97,16 @@ impl WatchAnalysis {
         let reports = WatchedLock::all(tree, catalog, report).map(|lock| {
             let (path, at) = (lock.directory.path, lock.watches.at);
             let mut latest = lock.problems(own_session);
-            // An incomplete report does not reset a failed holder check.
-            if !latest.complete {
-                latest.waiting_holders = self.waiting_holders(path).cloned().collect();
-            }
+            // A report without evidence does not reset a failed holder check.
+            let is_open = |holder: &&(ZnodePath, Zxid)| {
+                matches!(
+                    latest.holder_checks.get(holder),
+                    Some(HolderCheck::Unavailable | HolderCheck::Pending)
+                )
+            };
+            let still_failed: Vec<_> = self.waiting_holders(path).filter(is_open).cloned().collect();
+            latest.waiting_holders.extend(still_failed);
+
             let previous = match self.0.get(path) {
                 Some(known) if known.at == at => known.previous.clone(),
                 Some(known) if known.at < at => Some(known.latest.clone()),
@@ -156,16 +164,17 @@ impl WatchAnalysis {
         /// Older reports cannot pass the holder check.
         const MAX_AGE_MS: u64 = 10_000;
         let Some(reports) = self.0.get(lock) else { return HolderCheck::Pending };
-        let waits = |problems: &WatchProblems| {
-            problems.waiting_holders.contains(&(holder.path.clone(), holder.czxid))
-        };
-        match (waits(&reports.latest), reports.previous.as_ref().is_some_and(waits)) {
-            (true, true) => HolderCheck::Failed,
-            _ if !reports.latest.complete => HolderCheck::Unavailable,
-            // One report may be from the moment at which the lock changed hands.
-            (true, false) => HolderCheck::Pending,
-            _ if !reports.latest.settled || reports.at.millis_until(now) > MAX_AGE_MS => HolderCheck::Pending,
-            _ => HolderCheck::Passed,
+        let key = (holder.path.clone(), holder.czxid);
+        if self.waiting_holders(lock).any(|waiting| *waiting == key) {
+            return HolderCheck::Failed;
+        }
+
+        let is_conclusive = reports.latest.settled && reports.at.millis_until(now) <= MAX_AGE_MS;
+        match reports.latest.holder_checks.get(&key) {
+            Some(HolderCheck::Unavailable) => HolderCheck::Unavailable,
+            Some(HolderCheck::Passed) if is_conclusive => HolderCheck::Passed,
+            // One failed report may be from the moment at which the lock changed hands. A new holder is in no report yet.
+            _ => HolderCheck::Pending,
         }
     }
 
@@ -220,17 +229,20 @@ impl<'a> WatchedLock<'a> {
         /// How long a client may take to set its watch.
         const WATCH_DELAY_MS: u64 = 500;
         let DetectedLock { rule, recipe, counts, .. } = self.lock;
-        let LockWatches { at, complete, .. } = self.watches;
-        let mut problems = WatchProblems { complete: *complete, ..WatchProblems::default() };
-        problems.settled =
-            counts.waiting_since.is_some_and(|first| first.millis_until(*at) >= WATCH_DELAY_MS);
-        if rule.has_queue() {
+        let holder_checks = self.check_holders();
+        let failed = holder_checks.iter().filter(|(_, check)| **check == HolderCheck::Failed);
+        let mut problems = WatchProblems {
+            settled: counts
+                .waiting_since
+                .is_some_and(|first| first.millis_until(self.watches.at) >= WATCH_DELAY_MS),
+            waiting_holders: failed.map(|(holder, _)| holder.clone()).collect(),
+            holder_checks,
+            ..WatchProblems::default()
+        };
+
+        if rule.has_queue() && !self.has_unknown_owners() {
             problems.phantoms = self.find_phantoms(own_session);
         }
-        if !complete {
-            return problems;
-        }
-        problems.waiting_holders = self.find_waiting_holders();
         // Other contenders may poll, or watch the children, which no server reports.
         if rule.watches_predecessor() && recipe.confidence == Confidence::Certain {
             problems.silent_waiters = self.find_silent_waiters();
@@ -241,6 +253,15 @@ impl<'a> WatchedLock<'a> {
         problems
     }
 
+    /// Whether a contender is unreadable and may belong to any session.
+    fn has_unknown_owners(&self) -> bool {
+        let holders = self.lock.rule.holders(&self.directory, MAX_SCANNED);
+        let waiters = self.lock.rule.waiters(&self.directory, MAX_SCANNED);
+        let is_unreadable =
+            |path: &ZnodePath| self.directory.tree.get(path).is_some_and(|znode| !znode.readable());
+        holders.iter().chain(&waiters).any(|member| member.session.is_none() && is_unreadable(&member.path))
+    }
+
     fn find_silent_waiters(&self) -> BTreeMap<ZnodePath, SilentWaiter> {
         let by_session = self.watches_by_session();
         let silent = |waiter: Member| {
@@ -248,7 +269,7 @@ impl<'a> WatchedLock<'a> {
             let is_sibling = |path: &ZnodePath| path.parent() == waiter.path.parent();
             let predecessor = waiter.waits_for.clone().filter(is_sibling)?;
             // It may have been about to set its watch when the servers were asked.
-            if waiter.created >= self.watches.at {
+            if !self.watches.covers(session, waiter.czxid) || waiter.created >= self.watches.at {
                 return None;
             }
             let all = by_session.get(&session).cloned().unwrap_or_default();
@@ -256,6 +277,11 @@ impl<'a> WatchedLock<'a> {
                 all.into_iter().filter(|path| *path != waiter.path && is_sibling(path)).collect();
             let is_deleted = |path: &&ZnodePath| self.directory.tree.get(path).is_none();
             let deleted: BTreeSet<ZnodePath> = watched.iter().filter(is_deleted).cloned().collect();
+            // A server that is behind still has the watch on a znode whose deletion it has not seen.
+            let siblings_changed = self.directory.tree.get(&waiter.path.parent()?)?.stat().pzxid;
+            if !deleted.is_empty() && !self.watches.covers(session, siblings_changed) {
+                return None;
+            }
             let is_later =
                 |path: &ZnodePath| self.member(path).is_some_and(|member| waiter.order(&member).is_lt());
             // Any watch on an earlier znode wakes it, too, and it then checks its position again.
@@ -275,34 +301,49 @@ impl<'a> WatchedLock<'a> {
         own.next().filter(|_| own.next().is_none())
     }
 
-    /// The supposed holders that wait for another contender. Their watches lead, from contender to contender, to a waiter that watches
-    /// nothing: the real holder. A single watch proves nothing, because a timed-out thread may have left it behind. Following such a watch
-    /// leads back to the holder.
-    fn find_waiting_holders(&self) -> BTreeSet<(ZnodePath, Zxid)> {
+    fn check_holders(&self) -> BTreeMap<(ZnodePath, Zxid), HolderCheck> {
         let by_session = self.watches_by_session();
-        let waits = |holder: &Member| {
-            if holder.session.is_none_or(|session| !by_session.contains_key(&session)) {
-                return false;
+        let check =
+            |holder: Member| ((holder.path.clone(), holder.czxid), self.follow_watches(holder, &by_session));
+        self.lock.rule.holders(&self.directory, MAX_SCANNED).into_iter().map(check).collect()
+    }
+
+    /// A supposed holder fails if its watches lead, from contender to contender, to a waiter that watches nothing: the real holder. A
+    /// single watch proves nothing, because a timed-out thread may have left it behind. Following such a watch leads back to the holder.
+    fn follow_watches(
+        &self,
+        holder: Member,
+        by_session: &BTreeMap<SessionId, BTreeSet<ZnodePath>>,
+    ) -> HolderCheck {
+        let mut check = HolderCheck::Passed;
+        let mut seen = BTreeSet::from([holder.path.clone()]);
+        let mut open = vec![holder];
+
+        while let Some(member) = open.pop() {
+            let Some(session) = member.session.filter(|session| self.watches.reported.contains_key(session))
+            else {
+                check = HolderCheck::Unavailable;
+                continue;
+            };
+            if !self.watches.covers(session, member.czxid) {
+                check = HolderCheck::Pending;
+                continue;
             }
-            let mut seen = BTreeSet::from([holder.path.clone()]);
-            let mut open = vec![holder.clone()];
-            while let Some(member) = open.pop() {
-                let session = member.session.filter(|session| self.only_member(*session).is_some());
-                let Some(session) = session else { continue };
-                let watched = by_session.get(&session).into_iter().flatten();
-                let others: Vec<&ZnodePath> = watched.filter(|path| **path != member.path).collect();
-                // The first waiter of a semaphore watches the children of a directory, which no server reports.
-                let expected = || member.waits_for.as_ref().and_then(|path| self.member(path));
-                if others.is_empty() && member.state == MemberState::Waiting && expected().is_some() {
-                    return true;
-                }
-                let next = others.into_iter().filter_map(|path| self.member(path));
-                open.extend(next.filter(|next| seen.insert(next.path.clone())));
+            if self.only_member(session).is_none() {
+                continue;
             }
-            false
-        };
-        let holders = self.lock.rule.holders(&self.directory, MAX_SCANNED).into_iter();
-        holders.filter(waits).map(|holder| (holder.path, holder.czxid)).collect()
+
+            let watched = by_session.get(&session).into_iter().flatten();
+            let others: Vec<&ZnodePath> = watched.filter(|path| **path != member.path).collect();
+            // The first waiter of a semaphore watches the children of a directory, which no server reports.
+            let expected = || member.waits_for.as_ref().and_then(|path| self.member(path));
+            if others.is_empty() && member.state == MemberState::Waiting && expected().is_some() {
+                return HolderCheck::Failed;
+            }
+            let next = others.into_iter().filter_map(|path| self.member(path));
+            open.extend(next.filter(|next| seen.insert(next.path.clone())));
+        }
+        check
     }
 
     fn find_stuck_readers(&self) -> BTreeSet<StuckReader> {

@@ -33,13 +33,13 @@ pub struct Session {
 pub struct ClientInfo {
     /// The address of the client, such as `10.2.0.7:51234` or `[::1]:51234`.
     pub client: Option<String>,
-    /// The server to which it is connected, as `HOST:PORT` of the connect string.
+    /// The server to which it is connected, as in [`SessionSource::server`].
     pub server: Option<String>,
     /// The negotiated timeout in milliseconds.
     pub timeout_ms: Option<u32>,
     /// When the session expires if its client stays silent, by the console's clock. Accurate to one server tick (2 s by default).
     pub expires: Option<Timestamp>,
-    /// Whether it is connected to a server. `Some(false)` only if every server answered.
+    /// Whether it is connected to a server. `Some(false)` only if all members of the ensemble are known and have answered.
     pub connected: Option<bool>,
     /// The last operation that it sent, such as `GETC` or `PING`.
     pub last_operation: Option<String>,
@@ -49,7 +49,7 @@ pub struct ClientInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SessionSource {
-    /// The server, as `HOST:PORT` of the connect string.
+    /// The server, as `HOST:PORT` of the connect string or of `/zookeeper/config`, or as `server.ID (HOST)` if its address is unknown.
     pub server: String,
     /// The interface through which it answered.
     pub by: SourceKind,

@@ -45,6 +45,11 @@ impl AdminUrl {
         self.0.replace(Self::HOST, &server.bracketed())
     }
 
+    /// Whether it has `{host}`. If not, it is the address of the only server of the connect string.
+    pub fn fits_any_server(&self) -> bool {
+        self.0.contains(Self::HOST)
+    }
+
     pub fn is_default(&self) -> bool {
         self.0 == Self::DEFAULT
     }

@@ -12,11 +12,11 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use zooscope_protocol::SessionId;
+use zooscope_protocol::{SessionId, Zxid};
 
 use super::responses::{
     ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter, QueryError,
-    SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
+    ServerStatus, SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
 };
 
 /// Shorter than the 30 s after which Jetty closes an idle connection.
@@ -40,6 +40,21 @@ impl AdminServer {
     pub(super) async fn client_port(&self) -> Result<Option<u16>, QueryError> {
         let port = |answer: Configuration| u16::try_from(answer.client_port).ok().filter(|port| *port > 0);
         self.query("configuration", MAX_ANSWER_MIB, port).await
+    }
+
+    /// The server's `myid`.
+    pub(super) async fn member_id(&self) -> Result<u64, QueryError> {
+        let id =
+            self.query("configuration", MAX_ANSWER_MIB, |answer: Configuration| answer.server_id).await?;
+        id.and_then(|id| u64::try_from(id).ok()).ok_or(QueryError::InvalidAnswer)
+    }
+
+    pub(super) async fn status(&self) -> Result<ServerStatus, QueryError> {
+        let status = |StatsAnswer { server_stats }| ServerStatus {
+            zxid: Zxid(server_stats.last_processed_zxid),
+            is_standalone: server_stats.server_state == "standalone",
+        };
+        self.query("server_stats", MAX_ANSWER_MIB, status).await
     }
 
     /// The connections of this server that have a session.
@@ -115,6 +130,18 @@ struct Envelope {
 struct Configuration {
     /// -1 if there is only a port for TLS.
     client_port: i32,
+    server_id: Option<i64>,
+}
+
+#[derive(Debug, Deserialize)]
+struct StatsAnswer {
+    server_stats: ServerStats,
+}
+
+#[derive(Debug, Deserialize)]
+struct ServerStats {
+    last_processed_zxid: i64,
+    server_state: String,
 }
 
 #[derive(Debug, Deserialize)]

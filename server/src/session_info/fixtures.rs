@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use zooscope_model::{Record, Tree};
-use zooscope_protocol::ZnodePath;
+use zooscope_protocol::{SessionId, SessionSource, SourceKind, ZnodePath};
 
-use super::responses::{ClientConnection, OwnerFilter, Watchers};
+use super::members::Origin;
+use super::responses::{ClientConnection, OwnerFilter, SessionDump, Watchers};
+use super::server::ServerAnswer;
 
 /// The prefix of the recorded files, and the connections that they list.
 pub(super) const CONNECTIONS: [(&str, &[&str]); 6] = [
@@ -68,6 +70,23 @@ pub(super) fn unreadable_order(name: &str) -> (OwnerFilter, ZnodePath) {
     tree.put(&lock, Record::default());
     tree.put(&path, Record { readable: false, ..Record::default() });
     (OwnerFilter { chroot: ZnodePath::parse("/locks").unwrap(), tree }, path)
+}
+
+/// An answer with these sessions and client addresses, and these sessions and expiries.
+pub(super) fn answer(server: &str, connections: &[(i64, &str)], expiries: &[(i64, i64)]) -> ServerAnswer {
+    let connection = |(session, client): &(i64, &str)| ClientConnection {
+        session: SessionId(*session),
+        client: (*client).to_owned(),
+        timeout_ms: Some(8_000),
+        last_operation: Some("PING".to_owned()),
+    };
+    let expiries = expiries.iter().map(|(session, at)| (SessionId(*session), *at)).collect();
+    ServerAnswer {
+        source: SessionSource { server: server.to_owned(), by: SourceKind::AdminServer, problem: None },
+        connections: Some(connections.iter().map(connection).collect()),
+        dump: Some(SessionDump { expiries, ..SessionDump::default() }),
+        ..ServerAnswer::missing(String::new(), Origin::Unmatched, String::new())
+    }
 }
 
 fn folder() -> PathBuf {

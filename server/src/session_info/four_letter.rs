@@ -5,11 +5,11 @@
 
 use chrono::NaiveDateTime;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use zooscope_protocol::{SessionId, ZnodePath};
+use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 use super::responses::{
     ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter, QueryError,
-    SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
+    ServerStatus, SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
 };
 use crate::zookeeper::Server;
 
@@ -25,6 +25,23 @@ pub(super) async fn dump(server: &Server, filter: &OwnerFilter) -> Result<Sessio
     let mut parser = DumpParser { filter: filter.clone(), ..DumpParser::default() };
     query(server, "dump", MAX_ANSWER_MIB, |line| parser.push_line(line)).await?;
     parser.finish().ok_or(QueryError::InvalidAnswer)
+}
+
+pub(super) async fn status(server: &Server) -> Result<ServerStatus, QueryError> {
+    let (mut zxid, mut is_standalone) = (None, false);
+    let on_line = |line: &str| {
+        zxid = zxid.or_else(|| i64::from_str_radix(line.strip_prefix("Zxid: 0x")?, 16).ok());
+        is_standalone |= line == "Mode: standalone";
+    };
+    query(server, "srvr", 1, on_line).await?;
+    Ok(ServerStatus { zxid: Zxid(zxid.ok_or(QueryError::InvalidAnswer)?), is_standalone })
+}
+
+/// The server's `myid`.
+pub(super) async fn member_id(server: &Server) -> Result<u64, QueryError> {
+    let mut id = None;
+    query(server, "conf", 1, |line| id = id.or_else(|| line.strip_prefix("serverId=")?.parse().ok())).await?;
+    id.ok_or(QueryError::InvalidAnswer)
 }
 
 /// The watches on the server that match the filter.
@@ -298,6 +315,16 @@ mod tests {
             assert_eq!(connections(&server).await, Err(error));
             assert_eq!(dump(&server, &OwnerFilter::default()).await, Err(error));
             assert_eq!(watches(&server, &filter).await, Err(error));
+        }
+    }
+
+    #[tokio::test]
+    async fn recorded_status_is_read() {
+        for (name, zxid, is_standalone) in
+            [("zk-3.4.14/", 0x9, true), ("zk-3.8.0-ensemble/server1-follower-", 0x1_0000_0008, false)]
+        {
+            let server = start_server(fixtures::read(&format!("{name}4lw-srvr.txt")).into_bytes()).await;
+            assert_eq!(status(&server).await, Ok(ServerStatus { zxid: Zxid(zxid), is_standalone }));
         }
     }
 

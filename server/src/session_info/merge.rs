@@ -1,10 +1,12 @@
 //! Merges the answers of all servers into one entry for each session.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use zooscope_protocol::{ClientInfo, SessionId, Timestamp};
 
-use super::server::ServerAnswer;
+use super::responses::SessionDump;
+use super::server::{OwnSession, ServerAnswer};
 use super::server_clock::ServerClock;
 use crate::clock::ClockReading;
 
@@ -19,18 +21,13 @@ pub(super) struct SessionMerger {
     timeouts: BTreeMap<SessionId, u32>,
 }
 
-/// The console's own session, which calibrates the servers' clocks.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct OwnSession {
-    pub(super) id: SessionId,
-    pub(super) timeout_ms: i64,
-}
-
 impl SessionMerger {
+    /// `is_complete` says whether the answers list the connections of every server. The console's own session calibrates the clocks.
     pub(super) fn merge(
         &mut self,
         answers: &[ServerAnswer],
-        own: Option<OwnSession>,
+        is_complete: bool,
+        own: Option<&OwnSession>,
         now: ClockReading,
     ) -> BTreeMap<SessionId, ClientInfo> {
         let mut clients: BTreeMap<SessionId, ClientInfo> = BTreeMap::new();
@@ -68,7 +65,7 @@ impl SessionMerger {
         }
         self.timeouts =
             clients.iter().filter_map(|(session, client)| Some((*session, client.timeout_ms?))).collect();
-        if answers.iter().all(|answer| answer.connections.is_some()) {
+        if is_complete {
             for (session, client) in &mut clients {
                 if let (Some(remaining), Some(timeout)) = (remaining_ms.get(session), client.timeout_ms)
                     && is_silent(*remaining, timeout.into())
@@ -79,40 +76,32 @@ impl SessionMerger {
         }
         clients
     }
+
+    /// Whether a server's expiries are useless, because it does not track the console's session. With `localSessionsEnabled`, a session
+    /// without ephemeral znodes is known only to its own server.
+    pub(super) fn lacks_clock(&self, answer: &ServerAnswer, own: &OwnSession, now: Instant) -> bool {
+        let is_untracked =
+            |dump: &SessionDump| !dump.expiries.is_empty() && !dump.expiries.contains_key(&own.id);
+        let is_calibrated =
+            self.clocks.get(&answer.source.server).is_some_and(|clock| clock.is_calibrated(now));
+        answer.dump.as_ref().is_some_and(is_untracked) && !is_calibrated
+    }
 }
 
-/// Whether the client has missed its ping, which is due after a third of the timeout. Without this check, clients of servers outside the
-/// connect string would count as disconnected.
+/// Whether the client has missed its ping, which is due after a third of the timeout. Without this check, a client that moves to another
+/// server between two answers would count as disconnected.
 fn is_silent(remaining_ms: i64, timeout_ms: i64) -> bool {
     timeout_ms.saturating_sub(remaining_ms) > timeout_ms / 3 + MAX_TICK_MS
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
-
-    use zooscope_protocol::{SessionSource, SourceKind};
+    use std::time::Duration;
 
     use super::*;
-    use crate::session_info::responses::{ClientConnection, SessionDump};
+    use crate::session_info::fixtures::answer;
 
-    const OWN: OwnSession = OwnSession { id: SessionId(1), timeout_ms: 10_000 };
-
-    fn answer(server: &str, connections: &[(i64, &str)], expiries: &[(i64, i64)]) -> ServerAnswer {
-        let connection = |(session, client): &(i64, &str)| ClientConnection {
-            session: SessionId(*session),
-            client: (*client).to_owned(),
-            timeout_ms: Some(8_000),
-            last_operation: Some("PING".to_owned()),
-        };
-        let expiries = expiries.iter().map(|(session, at)| (SessionId(*session), *at)).collect();
-        ServerAnswer {
-            source: SessionSource { server: server.to_owned(), by: SourceKind::AdminServer, problem: None },
-            connections: Some(connections.iter().map(connection).collect()),
-            dump: Some(SessionDump { expiries, ..SessionDump::default() }),
-            at: Instant::now(),
-        }
-    }
+    const OWN: &OwnSession = &OwnSession { id: SessionId(1), timeout_ms: 10_000, server: None };
 
     fn after_seconds(seconds: u64) -> ClockReading {
         let time = Timestamp(1_000_000 + seconds as i64 * 1_000);
@@ -129,7 +118,7 @@ mod tests {
         // The leader's clock shows about 500,000: the console's session has just sent a request, and expires in 10 s.
         let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (2, 507_000), (3, 503_000)]);
         let follower = answer("b:1", &[(2, "c:2")], &[]);
-        let clients = SessionMerger::default().merge(&[leader, follower], Some(OWN), now);
+        let clients = SessionMerger::default().merge(&[leader, follower], true, Some(OWN), now);
         let client = &clients[&SessionId(2)];
         assert_eq!((client.client.as_deref(), client.server.as_deref()), (Some("c:2"), Some("b:1")));
         assert_eq!((client.timeout_ms, client.connected), (Some(8_000), Some(true)));
@@ -142,23 +131,22 @@ mod tests {
     }
 
     /// Whether session 3 is connected. It has a timeout of 30 s and expires in `left_ms`. The leader has no connection of it.
-    fn is_connected(follower_answers: bool, left_ms: i64) -> Option<bool> {
+    fn is_connected(is_complete: bool, left_ms: i64) -> Option<bool> {
         let mut merger = SessionMerger::default();
         let now = after_seconds(0);
         let mut follower = answer("b:1", &[], &[]);
         follower.dump =
             Some(SessionDump { timeouts: [(SessionId(3), 30_000)].into(), ..SessionDump::default() });
-        follower.connections = follower.connections.filter(|_| follower_answers);
         let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (3, 500_000 + left_ms)]);
-        merger.merge(&[leader, follower], Some(OWN), now)[&SessionId(3)].connected
+        merger.merge(&[leader, follower], is_complete, Some(OWN), now)[&SessionId(3)].connected
     }
 
     #[test]
     fn silent_session_counts_as_disconnected() {
-        // The client may use a server that the connect string does not name. Then it pings every ten seconds.
+        // The client may have moved between the answers. Then it pings every ten seconds.
         assert_eq!([30_000, 20_000, 15_600].map(|left| is_connected(true, left)), [None; 3]);
         assert_eq!([15_400, 1_000, -500].map(|left| is_connected(true, left)), [Some(false); 3]);
-        assert_eq!(is_connected(false, 1_000), None, "the follower does not answer");
+        assert_eq!(is_connected(false, 1_000), None, "a server does not answer");
     }
 
     #[test]
@@ -169,7 +157,7 @@ mod tests {
             Some(SessionDump { timeouts: [(SessionId(3), 30_000)].into(), ..SessionDump::default() });
         for poll in 0..30 {
             let now = after_seconds(5 * poll);
-            let clients = merger.merge(std::slice::from_ref(&follower), Some(OWN), now);
+            let clients = merger.merge(std::slice::from_ref(&follower), true, Some(OWN), now);
             assert_eq!(clients[&SessionId(3)].connected, None);
         }
     }
@@ -179,11 +167,11 @@ mod tests {
         let mut merger = SessionMerger::default();
         let now = after_seconds(0);
         let connected = answer("a:1", &[(1, "c:1"), (3, "c:3")], &[(1, 510_000), (3, 508_000)]);
-        merger.merge(&[connected], Some(OWN), now);
+        merger.merge(&[connected], true, Some(OWN), now);
         let later = after_seconds(8);
         let lost =
             ServerAnswer { at: later.instant, ..answer("a:1", &[(1, "c:1")], &[(1, 518_000), (3, 508_000)]) };
-        let client = &merger.merge(&[lost], Some(OWN), later)[&SessionId(3)];
+        let client = &merger.merge(&[lost], true, Some(OWN), later)[&SessionId(3)];
         assert_eq!((client.timeout_ms, client.connected), (Some(8_000), Some(false)));
     }
 
@@ -191,15 +179,27 @@ mod tests {
     fn unanswered_query_leaves_connection_state_unknown() {
         let now = after_seconds(0);
         let leader = answer("a:1", &[(1, "c:1")], &[(1, 510_000), (3, 503_000)]);
-        let clients = SessionMerger::default().merge(&[leader, silent("b:1")], Some(OWN), now);
+        let clients = SessionMerger::default().merge(&[leader, silent("b:1")], false, Some(OWN), now);
         assert_eq!(clients[&SessionId(3)].connected, None);
         assert_eq!(clients[&SessionId(1)].connected, Some(true));
     }
 
     #[test]
+    fn leader_without_the_console_session_lacks_a_clock() {
+        let (mut merger, now) = (SessionMerger::default(), after_seconds(0));
+        let answers = [
+            answer("a:1", &[], &[(3, 503_000)]),
+            answer("b:1", &[], &[(1, 10_000)]),
+            answer("d:1", &[], &[]),
+        ];
+        merger.merge(&answers, true, Some(OWN), now);
+        assert_eq!(answers.map(|answer| merger.lacks_clock(&answer, OWN, now.instant)), [true, false, false]);
+    }
+
+    #[test]
     fn expiry_needs_the_console_session() {
         let now = after_seconds(0);
-        let clients = SessionMerger::default().merge(&[answer("a:1", &[], &[(3, 503_000)])], None, now);
+        let clients = SessionMerger::default().merge(&[answer("a:1", &[], &[(3, 503_000)])], true, None, now);
         assert_eq!(clients[&SessionId(3)].expires, None);
     }
 }

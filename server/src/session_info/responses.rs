@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv6Addr, SocketAddr};
 
 use zooscope_model::Tree;
-use zooscope_protocol::{SessionId, ZnodePath};
+use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 pub(super) const MAX_ANSWER_MIB: usize = 16;
 /// Larger, because most watches are dropped while the answer is read.
@@ -21,6 +21,20 @@ pub(super) struct ClientConnection {
     pub(super) client: String,
     pub(super) timeout_ms: Option<u32>,
     pub(super) last_operation: Option<String>,
+}
+
+impl ClientConnection {
+    /// A client that reconnects keeps its session and gets another port.
+    pub(super) fn key(&self) -> (SessionId, &str) {
+        (self.session, &self.client)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ServerStatus {
+    /// The last transaction that the server has applied.
+    pub(super) zxid: Zxid,
+    pub(super) is_standalone: bool,
 }
 
 /// The sessions of the whole ensemble.
@@ -59,6 +73,8 @@ pub(super) struct WatchFilter {
 pub(super) enum QueryError {
     #[error("not allowed")]
     NotAllowed,
+    #[error("turned off in the console's configuration")]
+    TurnedOff,
     #[error("the server has no quorum")]
     NotServing,
     #[error("no answer")]

@@ -1,13 +1,18 @@
 //! Queries one server through its AdminServer or, if that is not available, with four-letter words.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::time::timeout;
-use zooscope_protocol::{SessionSource, SourceKind};
+use zooscope_protocol::{SessionId, SessionSource, SourceKind, Zxid};
 
 use super::admin_server::AdminServer;
 use super::four_letter;
-use super::responses::{ClientConnection, OwnerFilter, QueryError, SessionDump, WatchFilter, Watchers};
+use super::members::{Member, Origin, Target};
+use super::responses::{
+    ClientConnection, OwnerFilter, QueryError, ServerStatus, SessionDump, WatchFilter, Watchers,
+};
 use crate::config::Cluster;
 use crate::metrics::Metrics;
 use crate::zookeeper::Server;
@@ -15,12 +20,17 @@ use crate::zookeeper::Server;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an unavailable AdminServer is not tried again if four-letter words can be used.
 const ADMIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
+const BALANCED: &str = "This address leads to several servers, so its watches are not used. Let the console reach each server at its \
+                        address in /zookeeper/config, or list all servers in the connect string.";
 
 #[derive(Debug)]
 pub(super) struct PolledServer {
-    pub(super) server: Server,
+    pub(super) target: Target,
     admin: Option<Admin>,
     uses_four_letter_words: bool,
+    /// The console's session, if it is connected to this address and was missing from an answer. The address is then that of a load
+    /// balancer, and two answers may come from different servers.
+    missed_session: Mutex<Option<SessionId>>,
     metrics: Metrics,
 }
 
@@ -40,9 +50,23 @@ enum AdminStatus {
     Unavailable(Instant, String),
 }
 
+/// The session of the mirror.
+#[derive(Debug, Clone)]
+pub(super) struct OwnSession {
+    pub(super) id: SessionId,
+    pub(super) timeout_ms: i64,
+    /// The server of the connect string that it uses.
+    pub(super) server: Option<Server>,
+}
+
 #[derive(Debug, Clone)]
 pub(super) struct ServerAnswer {
     pub(super) source: SessionSource,
+    pub(super) address: Option<Server>,
+    pub(super) origin: Origin,
+    pub(super) member_id: Option<u64>,
+    /// Whether the address leads to several servers.
+    pub(super) is_balanced: bool,
     /// `None` if they are unknown.
     pub(super) connections: Option<Vec<ClientConnection>>,
     pub(super) dump: Option<SessionDump>,
@@ -50,33 +74,97 @@ pub(super) struct ServerAnswer {
     pub(super) at: Instant,
 }
 
-/// The watches of a server, or a sentence that says why they are unknown.
-pub(super) type WatchersResult = Result<Watchers, String>;
+#[derive(Debug)]
+pub(super) struct ServerWatches {
+    /// The last transaction that the server had applied before it listed the watches.
+    pub(super) zxid: Zxid,
+    pub(super) watchers: Watchers,
+    /// The sessions that had the same connection before and after the watches were listed.
+    pub(super) stayed: Vec<SessionId>,
+    /// The sessions that connected in the meantime.
+    pub(super) arrived: Vec<SessionId>,
+}
 
 impl ServerAnswer {
-    pub(super) fn pending(server: &Server) -> Self {
+    pub(super) fn pending(target: &Target) -> Self {
         let problem = "The server has not answered yet.".to_owned();
-        let source =
-            SessionSource { server: server.to_string(), by: SourceKind::Nothing, problem: Some(problem) };
-        Self { source, connections: None, dump: None, at: Instant::now() }
+        let missing = Self::missing(target.server.to_string(), target.origin, problem);
+        Self { address: Some(target.server.clone()), ..missing }
+    }
+
+    pub(super) fn unaddressed(member: &Member) -> Self {
+        let host = member.host.as_ref().map(|host| format!(" ({host})")).unwrap_or_default();
+        let problem = "/zookeeper/config has no client address for this server that the console can use. Add the address to the \
+                       connect string, and allow `conf` so that the console can tell the servers apart.";
+        Self::missing(format!("server.{}{host}", member.id), Origin::Learned(member.id), problem.to_owned())
+    }
+
+    /// Replaces an answer that came from another member.
+    pub(super) fn misdirected(&self, other: &str) -> Self {
+        let problem = format!(
+            "This address leads to the same server as {other}. Add the right address to the connect string."
+        );
+        Self::missing(self.source.server.clone(), self.origin, problem)
+    }
+
+    pub(super) fn missing(server: String, origin: Origin, problem: String) -> Self {
+        Self {
+            source: SessionSource { server, by: SourceKind::Nothing, problem: Some(problem) },
+            address: None,
+            origin,
+            member_id: origin.member_id(),
+            is_balanced: false,
+            connections: None,
+            dump: None,
+            at: Instant::now(),
+        }
+    }
+
+    pub(super) fn has_connection_of(&self, session: SessionId) -> bool {
+        self.connections.iter().flatten().any(|connection| connection.session == session)
+    }
+}
+
+impl ServerWatches {
+    pub(super) fn new(
+        zxid: Zxid,
+        before: &[ClientConnection],
+        watchers: Watchers,
+        after: &[ClientConnection],
+    ) -> Self {
+        let before: BTreeSet<_> = before.iter().map(ClientConnection::key).collect();
+        let sessions = |was_there: bool| {
+            let connections =
+                after.iter().filter(|connection| before.contains(&connection.key()) == was_there);
+            connections.map(|connection| connection.session).collect()
+        };
+        Self { zxid, watchers, stayed: sessions(true), arrived: sessions(false) }
     }
 }
 
 impl PolledServer {
-    pub(super) fn new(server: &Server, cluster: &Cluster, metrics: &Metrics) -> Self {
+    /// Takes no credentials from `cluster`, because the address may come from ZooKeeper.
+    pub(super) fn new(target: &Target, cluster: &Cluster, metrics: &Metrics) -> Self {
+        let Target { server, origin } = target;
         let on_same_host =
             cluster.mirror_access.connect.servers().filter(|other| other.host == server.host).count();
-        let admin = cluster.admin.as_ref().map(|admin| Admin {
-            server: AdminServer::new(admin.for_server(server)),
-            is_verified: on_same_host == 1 && !admin.is_default(),
+        let url = cluster.admin.as_ref().filter(|url| origin.is_configured() || url.fits_any_server());
+        let admin = url.map(|url| Admin {
+            server: AdminServer::new(url.for_server(server)),
+            is_verified: origin.is_configured() && on_same_host == 1 && !url.is_default(),
             status: AdminStatus::Unknown,
         });
-        let uses_four_letter_words = cluster.four_letter_words && !server.tls;
-        Self { server: server.clone(), admin, uses_four_letter_words, metrics: metrics.clone() }
+        Self {
+            target: target.clone(),
+            admin,
+            uses_four_letter_words: cluster.four_letter_words && !server.tls,
+            missed_session: Mutex::default(),
+            metrics: metrics.clone(),
+        }
     }
 
     /// Queries connections and sessions.
-    pub(super) async fn sessions(&mut self, filter: &OwnerFilter) -> ServerAnswer {
+    pub(super) async fn sessions(&mut self, filter: &OwnerFilter, own: Option<&OwnSession>) -> ServerAnswer {
         let mut at = Instant::now();
         let (mut connections, mut dump) = self.query_admin(filter).await.unwrap_or_default();
         let (mut by, mut problem) = (SourceKind::AdminServer, None);
@@ -84,8 +172,8 @@ impl PolledServer {
         if !is_complete && self.uses_four_letter_words {
             (at, by) = (Instant::now(), SourceKind::FourLetterWords);
             let (cons_answer, dump_answer) = tokio::join!(
-                self.query(four_letter::connections(&self.server)),
-                self.query(four_letter::dump(&self.server, filter))
+                self.query(four_letter::connections(&self.target.server)),
+                self.query(four_letter::dump(&self.target.server, filter))
             );
             let errors = [("cons", cons_answer.as_ref().err()), ("dump", dump_answer.as_ref().err())];
             let errors: Vec<_> =
@@ -100,41 +188,107 @@ impl PolledServer {
         if connections.is_none() && dump.is_none() {
             by = SourceKind::Nothing;
         }
-        let source = SessionSource { server: self.server.to_string(), by, problem };
-        ServerAnswer { source, connections, dump, at }
+        let is_balanced = connections.as_ref().is_some_and(|connections| self.is_balanced(connections, own));
+        let problem = if is_balanced { Some(BALANCED.to_owned()) } else { problem };
+
+        let source = SessionSource { server: self.target.server.to_string(), by, problem };
+        ServerAnswer { source, is_balanced, connections, dump, at, ..ServerAnswer::pending(&self.target) }
     }
 
-    /// Repeats the `dump` of [`Self::sessions`].
-    pub(super) async fn dump(&self, filter: &OwnerFilter) -> Option<SessionDump> {
-        match &self.admin {
-            Some(Admin { server, status: AdminStatus::Available, .. }) => {
-                self.query(server.dump(filter)).await.ok()
+    /// Whether this list of connections, or an earlier one, came from another server than that of the console's session.
+    fn is_balanced(&self, connections: &[ClientConnection], own: Option<&OwnSession>) -> bool {
+        let is_candidate = |own: &&OwnSession| {
+            self.target.origin == Origin::Unmatched && own.server.as_ref() == Some(&self.target.server)
+        };
+        let Some(own) = own.filter(is_candidate) else { return false };
+
+        let mut missed = self.missed_session.lock();
+        if connections.iter().all(|connection| connection.session != own.id) {
+            *missed = Some(own.id);
+        }
+        *missed == Some(own.id)
+    }
+
+    /// The id of the member that gave this answer.
+    pub(super) async fn identify(&self, answer: &ServerAnswer, own: Option<&OwnSession>) -> Option<u64> {
+        if answer.connections.is_none() || answer.is_balanced {
+            return None;
+        }
+        // A session id starts with the id of the server that created it (`SessionTrackerImpl.initializeNextSessionId`). The mirror's
+        // session never moves to another server.
+        if let Some(own) = own.filter(|own| answer.has_connection_of(own.id)) {
+            return Some(own.id.0.to_be_bytes()[0].into());
+        }
+        self.query_either(AdminServer::member_id, four_letter::member_id).await.ok()
+    }
+
+    pub(super) async fn status(&self) -> Result<ServerStatus, QueryError> {
+        self.query_either(AdminServer::status, four_letter::status).await
+    }
+
+    pub(super) async fn dump(&self, filter: &OwnerFilter) -> Result<SessionDump, QueryError> {
+        self.query_either(|admin| admin.dump(filter), |server| four_letter::dump(server, filter)).await
+    }
+
+    async fn connections(&self) -> Result<Vec<ClientConnection>, QueryError> {
+        match self.query_either(AdminServer::connections, four_letter::connections).await {
+            Err(QueryError::NotAllowed) => {
+                self.dump(&OwnerFilter::default()).await?.connections.ok_or(QueryError::NotAllowed)
             }
-            _ if self.uses_four_letter_words => {
-                self.query(four_letter::dump(&self.server, filter)).await.ok()
-            }
-            _ => None,
+            result => result,
         }
     }
 
-    /// Queries the watches in the same way as the sessions before.
-    pub(super) async fn watches(&self, filter: &WatchFilter) -> WatchersResult {
-        let (command, result) = match &self.admin {
-            Some(Admin { server, status: AdminStatus::Available, .. }) => {
-                ("watches_by_path", self.query(server.watches(filter)).await)
+    /// Lists the connections before and after the watches, because a client takes its watches along when it moves. The error is a
+    /// sentence.
+    pub(super) async fn watches(
+        &self,
+        filter: &WatchFilter,
+        own: Option<&OwnSession>,
+    ) -> Result<ServerWatches, String> {
+        let explain = |word: &'static str, command: &'static str| {
+            let name = if self.available_admin().is_some() { command } else { word };
+            move |error: QueryError| {
+                let advice = match error {
+                    QueryError::NotAllowed => " To allow it, add it to 4lw.commands.whitelist in zoo.cfg.",
+                    _ => "",
+                };
+                format!("The watches are unknown. `{name}`: {error}.{advice}")
             }
-            _ if self.uses_four_letter_words => {
-                ("wchp", self.query(four_letter::watches(&self.server, filter)).await)
-            }
-            _ => return Err("The watches are unknown.".to_owned()),
         };
-        result.map_err(|error| {
-            let advice = match error {
-                QueryError::NotAllowed => " To allow it, add it to 4lw.commands.whitelist in zoo.cfg.",
-                _ => "",
-            };
-            format!("The watches are unknown. `{command}`: {error}.{advice}")
-        })
+
+        let status = self.status().await.map_err(explain("srvr", "server_stats"))?;
+        let before = self.connections().await.map_err(explain("cons", "connections"))?;
+        let watchers =
+            self.query_either(|admin| admin.watches(filter), |server| four_letter::watches(server, filter));
+        let watchers = watchers.await.map_err(explain("wchp", "watches_by_path"))?;
+        let after = self.connections().await.map_err(explain("cons", "connections"))?;
+
+        if self.is_balanced(&before, own) || self.is_balanced(&after, own) {
+            return Err(BALANCED.to_owned());
+        }
+        Ok(ServerWatches::new(status.zxid, &before, watchers, &after))
+    }
+
+    /// Uses the interface that answered the last query for sessions.
+    async fn query_either<'a, T, A, W>(
+        &'a self,
+        command: impl FnOnce(&'a AdminServer) -> A,
+        word: impl FnOnce(&'a Server) -> W,
+    ) -> Result<T, QueryError>
+    where
+        A: Future<Output = Result<T, QueryError>>,
+        W: Future<Output = Result<T, QueryError>>,
+    {
+        match self.available_admin() {
+            Some(admin) => self.query(command(admin)).await,
+            None if self.uses_four_letter_words => self.query(word(&self.target.server)).await,
+            None => Err(QueryError::TurnedOff),
+        }
+    }
+
+    fn available_admin(&self) -> Option<&AdminServer> {
+        self.admin.as_ref().filter(|admin| admin.status == AdminStatus::Available).map(|admin| &admin.server)
     }
 
     /// Returns `None` if the AdminServer is turned off, unavailable or another server's.
@@ -153,10 +307,12 @@ impl PolledServer {
         let describe = |error: &QueryError| format!("AdminServer at {url}: {error}.");
         if admin.status != AdminStatus::Available && !admin.is_verified {
             let problem = match self.query(server.client_port()).await {
-                Ok(Some(port)) if port != self.server.port && !self.server.tls => Some(format!(
-                    "The AdminServer at {url} belongs to the server on port {port}. Set `admin` in the console's \
+                Ok(Some(port)) if port != self.target.server.port && !self.target.server.tls => {
+                    Some(format!(
+                        "The AdminServer at {url} belongs to the server on port {port}. Set `admin` in the console's \
                      configuration to the address of this server's."
-                )),
+                    ))
+                }
                 answer => answer.as_ref().err().map(describe),
             };
             if let Some(problem) = problem {
@@ -185,11 +341,11 @@ impl PolledServer {
     /// Describes the failure and its fix. `errors` come from the four-letter words.
     fn describe_problem(&self, errors: &[(&str, QueryError)]) -> String {
         let admin = match &self.admin {
-            None => "The AdminServer is turned off in the console's configuration (`admin`).".to_owned(),
+            None => "`admin` in the console's configuration is \"off\", or has no {host}.".to_owned(),
             Some(Admin { status: AdminStatus::Unavailable(_, problem), .. }) => problem.clone(),
             Some(Admin { server, .. }) => format!("The AdminServer at {} was not queried.", server.url),
         };
-        if self.server.tls {
+        if self.target.server.tls {
             return format!(
                 "{admin} Four-letter words cannot be sent over TLS. Set admin.enableServer=true in zoo.cfg, and `admin` in \
                  the console's configuration to the address of the AdminServer."
@@ -208,6 +364,17 @@ impl PolledServer {
                  server, or enable its AdminServer (admin.enableServer=true). {admin}"
             );
         }
-        format!("{words}. {admin} Check that the server runs.")
+        let advice = match self.target.origin {
+            Origin::Configured(_) | Origin::Unmatched => "Check that the server runs.",
+            Origin::Learned(_) => {
+                "Check that the server runs, and that the console can reach this address from /zookeeper/config. If the connect string \
+                 has the server under another address, allow `conf` there."
+            }
+            Origin::GuessedPort(_) => {
+                "/zookeeper/config has no client port for this server, so the console tried that of the connect string. If the port is \
+                 wrong, add the server to the connect string."
+            }
+        };
+        format!("{words}. {admin} {advice}")
     }
 }

@@ -44,6 +44,10 @@ impl ServerClock {
         Some(expiry_ms.saturating_sub(self.elapsed_ms(now)).saturating_sub(self.offset(now)?))
     }
 
+    pub(super) fn is_calibrated(&self, now: Instant) -> bool {
+        self.offset(now).is_some()
+    }
+
     fn offset(&self, now: Instant) -> Option<i64> {
         let is_recent = now.duration_since(self.calibrated_at?) <= MAX_SAMPLE_AGE;
         if is_recent { self.offsets.iter().min().copied() } else { None }

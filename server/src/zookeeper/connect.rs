@@ -119,6 +119,10 @@ impl Server {
         if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
     }
 
+    pub(crate) fn is_host_character(c: char) -> bool {
+        c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%')
+    }
+
     /// Sends a four-letter word to the client port. The server answers and closes the connection.
     pub async fn send_word(&self, word: &str, max_answer_bytes: u64) -> io::Result<Take<TcpStream>> {
         let mut stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
@@ -142,9 +146,7 @@ impl Server {
         if name.is_empty() {
             return Err(format!("`{text}` has no host; write HOST:PORT, such as 10.0.0.1:2181"));
         }
-        let is_host_character =
-            |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
-        if !name.chars().all(is_host_character) {
+        if !name.chars().all(Self::is_host_character) {
             return Err(format!("`{text}` is not a host name"));
         }
         match port.map_or(Ok(ConnectString::DEFAULT_PORT), str::parse) {

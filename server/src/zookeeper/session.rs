@@ -207,6 +207,11 @@ impl SessionHandle {
         Ok((data, to_stat(&stat)))
     }
 
+    /// The data of `/zookeeper/config`, also with a chroot. Servers before 3.5 answer [`Error::NoNode`].
+    pub async fn ensemble_config(&self) -> Result<Vec<u8>, Error> {
+        Ok(with_timeout(self.client.get_config()).await?.0)
+    }
+
     pub async fn children(&self, path: &ZnodePath) -> Result<Vec<String>, Error> {
         with_timeout(self.client.list_children(path.as_str())).await
     }

@@ -114,7 +114,7 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
     for (path, lock) in state.catalog.locks.iter().filter(|(_, lock)| lock.counts.blocked > 0) {
         let Some(directory) = state.directory(path) else { continue };
         for holder in lock.rule.holders(&directory, MAX_HOLDERS) {
-            let client = holder.session.and_then(|session| state.session_report.clients.get(&session));
+            let client = state.current_client(holder.session, holder.created);
             let Some(client) = client.filter(|client| client.connected == Some(false)) else { continue };
             let end = match client.expires {
                 Some(expires) => format!("at about {expires:#}"),

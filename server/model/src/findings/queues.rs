@@ -112,7 +112,7 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
             items.taken_items(if has_long { TakenItems::MAX_SCANNED } else { MAX_REPORTED }).collect();
         taken.sort_by_key(|(_, _, stat)| stat.ctime);
         for (item, claim, stat) in taken.into_iter().take(MAX_REPORTED) {
-            let client = stat.owner().and_then(|session| state.session_report.clients.get(&session));
+            let client = state.current_client(stat.owner(), stat.ctime);
             let is_disconnected = client.is_some_and(|client| client.connected == Some(false));
             let (code, severity) = match (is_long(stat.ctime), is_disconnected) {
                 (true, _) => ("taken_long", Severity::Warn),

@@ -49,7 +49,7 @@ fn describe_silent(lock: &WatchedLock<'_>, waiter: &Member, silent: &SilentWaite
         ),
         (None, None) if silent.watched.is_empty() => (
             "never_wakes",
-            "but does not watch its predecessor, according to two reports of all servers. It never wakes up, and blocks the lock once it \
+            "but does not watch its predecessor, according to two reports of its server. It never wakes up, and blocks the lock once it \
              is first. Restart its client."
                 .to_owned(),
         ),

@@ -29,9 +29,11 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         ));
     };
     let claim_znode = state.tree.get(&claim).ok_or_else(|| not_item(&target.path))?;
-    let is_disconnected = is_disconnected(state, session);
+    let connected =
+        state.current_client(session, claim_znode.stat().ctime).and_then(|client| client.connected);
+    let is_disconnected = connected == Some(false);
     if !is_disconnected && !action.force {
-        return Err(owner_alive(state, session));
+        return Err(owner_alive(session, connected));
     }
     let version = claim_znode.stat().version;
     let (keep_or_move, effect) = match action.to {
@@ -81,22 +83,13 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     })
 }
 
-/// Whether the servers report that the owner of a claim has no connection. The owner of a persistent claim is unknown.
-fn is_disconnected(state: &ClusterState, session: Option<SessionId>) -> bool {
-    const MAX_REPORT_AGE_MS: u64 = 15_000;
-    let client = session.and_then(|session| state.session_report.clients.get(&session));
-    state.session_report.at.millis_until(state.at) <= MAX_REPORT_AGE_MS
-        && client.is_some_and(|client| client.connected == Some(false))
-}
-
-fn owner_alive(state: &ClusterState, session: Option<SessionId>) -> Refusal {
+fn owner_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
     let Some(session) = session else {
         let detail = "the item's claim is persistent, so the console cannot tell whether a consumer is still processing the item. Find out \
                       who created the claim, or use force if processing the item twice does no harm";
         return Refusal::new(RefusalCode::OwnerAlive, detail);
     };
-    let client = state.session_report.clients.get(&session);
-    let connection = if client.and_then(|client| client.connected) == Some(true) {
+    let connection = if connected == Some(true) {
         "which is connected"
     } else {
         "and not every server reports whether it is still connected"

@@ -112,9 +112,10 @@ impl<'a> LockMember<'a> {
         Refusal::new(RefusalCode::HolderWaits, detail)
     }
 
-    /// Compares the holder with the servers' watches. `None` if there is no other contender, or if no session owns the znode.
+    /// Compares the holder with the servers' watches. `None` if there is no other contender, or if the znode is persistent.
     pub(super) fn check_watches(&self, state: &ClusterState) -> Option<HolderCheck> {
-        let is_comparable = self.lock.counts.blocked > 0 && self.member.session.is_some();
+        let may_have_owner = self.member.session.is_some() || !self.znode.readable();
+        let is_comparable = self.lock.counts.blocked > 0 && may_have_owner;
         is_comparable.then(|| state.watch_analysis.check_holder(&self.lock_path, &self.member, state.at))
     }
 

@@ -50,8 +50,8 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Pla
         )),
         Some(HolderCheck::Unavailable) if !is_declared => Some(PlanMessage::new(
             "holder_unchecked",
-            "The console could not check that this client really holds the lock. Not every ZooKeeper server reports its watches. If in \
-             doubt, look at the client's log.",
+            "The console could not check that this client really holds the lock. It is disconnected, or a ZooKeeper server does not \
+             report its watches; the Sessions page shows which. If in doubt, look at the client's log.",
         )),
         Some(HolderCheck::Pending) if !is_declared => Some(PlanMessage::new(
             "holder_unchecked",

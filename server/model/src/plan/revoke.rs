@@ -44,7 +44,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
 fn check_listener(state: &ClusterState, holder: &LockMember<'_>) -> Result<Option<PlanMessage>, Refusal> {
     /// How long a client may take to set its watch.
     const WATCH_DELAY_MS: u64 = 5_000;
-    let Member { path, session, created, .. } = &holder.member;
+    let Member { path, session, created, czxid, .. } = &holder.member;
     let reason = match state.session_report.watches.get(&holder.lock_path) {
         None => {
             "The console cannot tell whether the program listens for the request, because the servers do not report their watches. If it \
@@ -55,8 +55,8 @@ fn check_listener(state: &ClusterState, holder: &LockMember<'_>) -> Result<Optio
             "The console cannot tell yet whether the program listens for the request, because it has just acquired the lock. If it does \
              not listen, nothing happens."
         }
-        Some(watches) if !watches.complete => {
-            "The console cannot tell whether the program listens for the request, because not every server reported its watches. If it \
+        Some(watches) if !session.is_some_and(|session| watches.covers(session, *czxid)) => {
+            "The console cannot tell whether the program listens for the request, because no server reported its watches. If it \
              does not listen, nothing happens."
         }
         Some(_) => {

@@ -63,7 +63,8 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let info = revision.session_report.clients.get(&session);
     let client = info.and_then(|info| info.client.clone());
     let server = info.and_then(|info| info.server.clone());
-    let is_disconnected = info.is_some_and(|info| info.connected == Some(false));
+    let current = revision.current_client(Some(session), holder.created);
+    let is_disconnected = current.is_some_and(|info| info.connected == Some(false));
     let expires = info.and_then(|info| info.expires).filter(|_| is_disconnected);
     let timeout = info.and_then(|info| info.timeout_ms).map_or_else(
         || "its timeout".to_owned(),

@@ -163,7 +163,10 @@ fn disconnected_holder_is_reported_with_its_end() {
     let now = zk.revision();
     let finding_with = |connected| {
         let client = ClientInfo { connected, expires: Some(Timestamp(0)), ..ClientInfo::default() };
-        find(&now.with_session_report(Arc::new(client_report(1, client)), now.at), "holder_disconnected")
+        find(
+            &now.with_session_report(Arc::new(client_report(now.at, 1, client)), now.at),
+            "holder_disconnected",
+        )
     };
     assert_eq!((finding_with(None), finding_with(Some(true))), (None, None));
     let finding = finding_with(Some(false)).unwrap();
@@ -358,7 +361,7 @@ fn item_of_disconnected_consumer_is_reported() {
     let finding_with = |connected, last: &str, seconds: i64| {
         let client = ClientInfo { connected, last_operation: Some(last.to_owned()), ..ClientInfo::default() };
         let time = Timestamp(now.at.0 + seconds * 1_000);
-        findings(&now.with_session_report(Arc::new(client_report(7, client)), time)).pop()
+        findings(&now.with_session_report(Arc::new(client_report(time, 7, client)), time)).pop()
     };
     assert_eq!(finding_with(Some(true), "PING", 10), None);
     assert!(finding_with(Some(true), "PING", 400).unwrap().sentence.contains("nothing but pings"));

@@ -221,9 +221,11 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         assert_eq!(return_item(&recorded, Same, false), Err(RefusalCode::OwnerAlive), "{file}: no report");
         assert_eq!(give_back(&recorded, queue, 1, Same, true), Err(RefusalCode::NotTaken), "{file}");
         let with_connection = |connected| {
-            let mut report =
-                client_report(session, ClientInfo { connected: Some(connected), ..ClientInfo::default() });
-            report.at = recorded.at;
+            let report = client_report(
+                recorded.at,
+                session,
+                ClientInfo { connected: Some(connected), ..ClientInfo::default() },
+            );
             recorded.with_session_report(report.into(), recorded.at)
         };
         assert_eq!(

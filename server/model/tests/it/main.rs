@@ -25,6 +25,7 @@ mod search;
 mod support;
 mod test_tree;
 mod tree_builder;
+mod unreported_sessions;
 mod wait_graph;
 mod watches;
 mod znode_plans;

@@ -132,14 +132,16 @@ fn stop_remedy_shows_client_and_ephemerals() {
         connected: Some(true),
         ..ClientInfo::default()
     };
-    let stop = remedy(&with_report(&now, client_report(1, connected.clone())), &at("/l"), RemedyKind::Stop);
+    let stop =
+        remedy(&with_report(&now, client_report(now.at, 1, connected.clone())), &at("/l"), RemedyKind::Stop);
     assert_eq!((stop.client.as_deref(), stop.server.as_deref()), (Some("10.2.0.7:51234"), Some("zk1:2181")));
     assert_eq!(stop.expires, None, "the session of a connected client does not expire");
     assert_contains(&stop.why, "10.2.0.7:51234");
     assert_contains(&stop.why, "4 s");
 
     let lost = ClientInfo { client: None, server: None, connected: Some(false), ..connected };
-    let stop = remedy(&with_report(&now, client_report(1, lost.clone())), &at("/l"), RemedyKind::Stop);
+    let stop =
+        remedy(&with_report(&now, client_report(now.at, 1, lost.clone())), &at("/l"), RemedyKind::Stop);
     assert_eq!(stop.expires, lost.expires);
     assert_contains(&stop.why, "Waiting may be enough");
 

@@ -32,19 +32,21 @@ pub(crate) fn watches(revision: &Revision, lock: &str, seconds: i64, watched: Wa
     let by_path = watched
         .iter()
         .map(|(path, sessions)| (at(path), sessions.iter().map(|session| SessionId(*session)).collect()));
-    let watches = LockWatches { at: time, complete: true, by_path: by_path.collect() };
+    let sessions = views::sessions(revision, "", usize::MAX).rows;
+    let reported = sessions.iter().map(|session| (session.session, Zxid(i64::MAX))).collect();
+    let watches = LockWatches { at: time, reported: Arc::new(reported), by_path: by_path.collect() };
     SessionReport { at: time, watches: [(at(lock), watches)].into(), ..SessionReport::default() }
 }
 
-/// The same report, if one server has not answered.
+/// The same report, if no server has answered.
 pub(crate) fn incomplete(mut report: SessionReport) -> SessionReport {
-    report.watches.values_mut().for_each(|watches| watches.complete = false);
+    report.watches.values_mut().for_each(|watches| watches.reported = Arc::default());
     report
 }
 
 /// A report about the client of one session.
-pub(crate) fn client_report(session: i64, client: ClientInfo) -> SessionReport {
-    SessionReport { clients: [(SessionId(session), client)].into(), ..SessionReport::default() }
+pub(crate) fn client_report(at: Timestamp, session: i64, client: ClientInfo) -> SessionReport {
+    SessionReport { at, clients: [(SessionId(session), client)].into(), ..SessionReport::default() }
 }
 
 pub(crate) fn info(status: ClusterStatus) -> ClusterInfo {

@@ -352,7 +352,8 @@ fn session_shows_locks_client_and_ephemerals() {
     let client =
         zooscope_protocol::ClientInfo { client: Some("10.0.0.9:4711".to_owned()), ..Default::default() };
     let revision = zk.revision();
-    let revision = revision.with_session_report(std::sync::Arc::new(client_report(2, client)), revision.at);
+    let revision =
+        revision.with_session_report(std::sync::Arc::new(client_report(revision.at, 2, client)), revision.at);
     let detail = views::session(&revision, SessionId(2));
     let session = *detail.session.unwrap();
     assert_eq!((session.holds, session.waits), (vec![at("/l/b")], vec![at("/l/a")]));

@@ -79,7 +79,7 @@ fn set_data_checks_version_and_content() {
     let watched = revision.with_session_report(Arc::new(report), revision.at);
     let plan = set_data(&watched, "/app/config", b"").unwrap();
     let watchers = plan.effects.iter().find(|effect| effect.code == "watchers").unwrap();
-    assert!(watchers.sentence.starts_with("2 clients"), "{}", watchers.sentence);
+    assert!(watchers.sentence.starts_with("At least 2 clients"), "{}", watchers.sentence);
 }
 
 #[test]
