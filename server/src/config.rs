@@ -176,8 +176,10 @@ impl Config {
         let auth = file.auth.parse(listen.default_auth_mode())?;
         listen.check(&auth)?;
         listen.certificate.as_ref().map(Certificate::read).transpose()?;
+        let policy = policy::parse_policy(file.policy, file.mask, auth.mode)?;
+        policy::check_clusters(&policy, &clusters)?;
         Ok(Self {
-            policy: policy::parse_policy(file.policy, file.mask, auth.mode)?,
+            policy,
             listen,
             auth,
             data_dir: flags.data_dir.clone().or(file.data_dir).unwrap_or_else(|| "zooscope-data".into()),
@@ -307,6 +309,24 @@ mod tests {
             ("zookeeper = 'h:1'\nsession_timeout_ms = 5", "session_timeout_ms"),
         ] {
             assert_error(&[], &format!("[[cluster]]\n{toml}"), expected);
+        }
+    }
+
+    #[test]
+    fn rule_or_mask_must_match_a_cluster() {
+        for (table, rest) in [("policy", "deny = { viewer = ['view'] }"), ("mask", "")] {
+            let toml = |pattern: &str| {
+                format!(
+                    "[[cluster]]\nname = 'prod'\nzookeeper = 'h:1'\n[[{table}]]\ncluster = '{pattern}'\npath = '/a'\n{rest}"
+                )
+            };
+            for (zookeeper, pattern) in [(&[][..], "prod"), (&[], "pr*"), (&["prod=g:1"], "prod")] {
+                merge(&flags(zookeeper), &toml(pattern)).expect(pattern);
+            }
+            for (zookeeper, pattern) in [(&[][..], "prd"), (&[], "test*"), (&[], ""), (&["g:1"], "prod")] {
+                let error = merge(&flags(zookeeper), &toml(pattern)).expect_err(pattern);
+                assert!(error.starts_with(&format!("{table}.cluster of `/a`")), "{error}");
+            }
         }
     }
 

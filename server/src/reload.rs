@@ -9,6 +9,7 @@ use crate::actions::Actions;
 use crate::app::App;
 use crate::audit::Author;
 use crate::config::Config;
+use crate::config::policy::check_clusters;
 use crate::telemetry::error_chain;
 
 pub async fn reload_on_sighup(app: App, actions: Arc<Actions>) {
@@ -35,6 +36,10 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
     // It reads files and checks password hashes.
     let config = tokio::task::spawn_blocking(move || Config::load(&flags)).await;
     let config = config.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))?;
+    // The new rules would apply at once, but new names of clusters only after a restart.
+    check_clusters(&config.policy, &app.config.clusters).map_err(|error| {
+        format!("{error}. A new or renamed cluster requires a restart; nothing was changed")
+    })?;
     let needs_restart = settings_needing_restart(&app.config, &config);
     let author = Author::unauthenticated("the configuration", IpAddr::V4(Ipv4Addr::LOCALHOST));
     let detail = format!("take users, tokens, roles and rules from the configuration {}", config.hash);

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use zooscope_protocol::auth::{AuthMode, Role};
+use zooscope_protocol::path_pattern::glob_matches;
 
-use super::{Error, invalid, parse_duration, parse_pattern};
+use super::{Cluster, Error, invalid, parse_duration, parse_pattern};
 use crate::auth::permission::Permission;
 use crate::auth::policy::{Mask, Policy, RateLimit, Requirements, Rule};
 
@@ -60,6 +61,25 @@ pub(super) fn parse_policy(
         rules: rules.into_iter().map(|rule| parse_rule(rule, mode)).collect::<Result<_, _>>()?,
         masks: masks.into_iter().map(parse_mask).collect::<Result<_, Error>>()?,
     })
+}
+
+/// Refuses a rule or mask that applies to none of these clusters, because it would protect nothing.
+pub(crate) fn check_clusters(policy: &Policy, clusters: &[Cluster]) -> Result<(), Error> {
+    let names: Vec<&str> = clusters.iter().map(|cluster| cluster.name.as_str()).collect();
+    let rules = policy.rules.iter().map(|rule| ("policy", &rule.cluster, &rule.path));
+    let masks = policy.masks.iter().map(|mask| ("mask", &mask.cluster, &mask.path));
+
+    for (table, pattern, path) in rules.chain(masks) {
+        if !names.iter().any(|name| glob_matches(pattern, name)) {
+            let why = format!(
+                "`{pattern}` matches none of the clusters ({}); correct it, or name the cluster as in --zookeeper NAME=HOST:PORT if \
+                 that flag or ZOOSCOPE_ZOOKEEPER replaces [[cluster]]",
+                names.join(", ")
+            );
+            return invalid(format!("{table}.cluster of `{path}`"), why);
+        }
+    }
+    Ok(())
 }
 
 fn parse_rule(table: PolicyTable, mode: AuthMode) -> Result<Rule, Error> {
