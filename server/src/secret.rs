@@ -51,8 +51,9 @@ impl std::fmt::Debug for Secret {
 pub fn read_private_file(path: &Path) -> Result<String, String> {
     use std::os::unix::fs::MetadataExt as _;
     let shown = path.display();
-    let unreadable =
-        |error: std::io::Error| format!("`{shown}` cannot be read: {error}; check its path and its owner");
+    let unreadable = |error: std::io::Error| {
+        format!("{} cannot be read: {error}; check its path and its owner", describe_file(path))
+    };
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
     // Kubernetes and systemd grant access to secrets through the group.
     let forbidden = if is_trusted_group(metadata.gid()) { 0o037 } else { 0o077 };
@@ -65,6 +66,12 @@ pub fn read_private_file(path: &Path) -> Result<String, String> {
     std::fs::read_to_string(path).map_err(unreadable)
 }
 
+/// Quotes a path only if it is one. It may be the secret itself, written in place of the name of its file.
+fn describe_file(path: &Path) -> String {
+    let is_path = path.exists() || (path.is_absolute() && path.parent().is_some_and(Path::exists));
+    if is_path { format!("`{}`", path.display()) } else { "the file".to_owned() }
+}
+
 /// Root's group, or one of this process.
 fn is_trusted_group(group: u32) -> bool {
     let own = getgroups().unwrap_or_default().into_iter().chain([getegid()]);
@@ -75,7 +82,7 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, St
     match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
         Ok(_) => Err(format!("`{}`: the file contains no certificate", path.display())),
-        Err(error) => Err(format!("`{}`: {error}", path.display())),
+        Err(error) => Err(format!("{}: {error}", describe_file(path))),
     }
 }
 

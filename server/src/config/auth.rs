@@ -9,6 +9,7 @@ use serde::Deserialize;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::{AuthMode, Role};
 
+use super::sources::without_value;
 use super::{Error, invalid, is_loopback, parse_duration, read_secret};
 use crate::auth::password::Phc;
 use crate::auth::settings::{Auth, Oidc, Proxy, Roles, Token, User};
@@ -151,7 +152,10 @@ impl AuthTable {
         }
         let file: UsersFile = toml::from_str(&self.users_text()?).map_err(|error| {
             // The complete error would contain the line, and so a password hash.
-            Error::value("auth.users_file", format!("the file is invalid: {}", error.message()))
+            Error::value(
+                "auth.users_file",
+                format!("the file is invalid: {}", without_value(error.message())),
+            )
         })?;
         let mut users = BTreeMap::new();
         for table in self.user.iter().chain(&file.user) {
@@ -266,7 +270,7 @@ fn parse_oidc(table: OidcTable) -> Result<Oidc, Error> {
         let uri = url.parse::<axum::http::Uri>().unwrap_or_default();
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         if !(uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_loopback(host)) {
-            return invalid(key, format!("`{url}` is not an https:// address"));
+            return invalid(key, "must be an https:// address");
         }
     }
     if !table.redirect_url.ends_with("/oidc/callback") {

@@ -65,10 +65,13 @@ impl AdminUrl {
         let is_valid =
             |uri: Uri| uri.scheme_str() == Some("http") && uri.host().is_some() && uri.query().is_none();
         if !text.replace(Self::HOST, "host").parse().is_ok_and(is_valid) {
-            return Err(format!(
-                "`{text}` is not valid; write an address such as {}, or \"off\"",
-                Self::DEFAULT
-            ));
+            return Err(format!("write an address such as {}, or \"off\"", Self::DEFAULT));
+        }
+        if text.contains('@') {
+            return Err(
+                "remove the user and the password; the console sends no credentials to an AdminServer"
+                    .to_owned(),
+            );
         }
         if servers > 1 && !text.contains(Self::HOST) {
             return Err("there are several servers, so the address must contain {host}".to_owned());
@@ -180,10 +183,15 @@ pub(super) fn parse_clusters(
 fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Cluster, Error> {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if table.name.is_empty() || table.name.len() > 64 || !table.name.chars().all(is_valid) {
-        let why = format!("`{}` is not a valid name; use letters, digits, '-', '_' and '.'", table.name);
-        return invalid(key, why);
+        return invalid(key, "the name of a cluster must have 1 to 64 letters, digits, '-', '_' and '.'");
     }
     let connect = ConnectString::parse(&table.zookeeper).map_err(|error| {
+        if table.zookeeper.contains('@') {
+            return Error::value(
+                key,
+                "the connect string is not valid; credentials belong in [cluster.auth]",
+            );
+        }
         Error::value(key, format!("the connect string `{}` is not valid: {error}", table.zookeeper))
     })?;
     check_range(&format!("{key}.session_timeout_ms"), table.session_timeout_ms, 2_000..=120_000)?;

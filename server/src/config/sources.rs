@@ -88,7 +88,7 @@ impl Sources {
     pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
         serde_path_to_error::deserialize(Value::Table(self.table.clone())).map_err(|error| {
             let key = error.path().to_string().replace('[', ".").replace(']', "");
-            let (why, source) = (error.inner().message(), self.source(&key));
+            let (why, source) = (without_value(error.inner().message()), self.source(&key));
             let advice = if why.ends_with("expected a string") { "add quotes in" } else { "correct" };
             Error::value(key, format!("{why}; {advice} {source}"))
         })
@@ -147,6 +147,18 @@ impl Config {
             settings.remove("auth.loopback_role");
         }
         Ok(settings.into_values().collect())
+    }
+}
+
+/// Removes the value that a message of serde quotes. It may be a secret in the wrong place.
+pub(super) fn without_value(message: &str) -> String {
+    let kinds = ["invalid type", "invalid value", "unknown variant"];
+    if !kinds.iter().any(|kind| message.starts_with(kind)) {
+        return message.to_owned();
+    }
+    match message.rsplit_once(", expected ") {
+        Some((_, expected)) => format!("invalid value, expected {expected}"),
+        None => "invalid value".to_owned(),
     }
 }
 
