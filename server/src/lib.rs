@@ -169,7 +169,8 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
     let tasks = TaskTracker::new();
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
     let authorizer = Arc::new(authorizer(&config)?);
-    let cookies = Cookies { secure: config.listen.uses_https(), base_path: config.listen.base_path.clone() };
+    let cookies =
+        Cookies::open(config.listen.uses_https(), config.listen.base_path.clone(), &config.data_dir);
     let trusted = config.listen.trusted_proxies.clone();
     let authenticator =
         Arc::new(Authenticator::new(config.auth.clone(), cookies, trusted, &config.data_dir)?);

@@ -152,7 +152,7 @@ async fn malicious_page_cannot_use_operator_session() {
         browser.clear_console_errors().await;
     }
     let received = site.received_requests().join("\n");
-    assert!(received.contains("zooscope="), "the browser sends the cookie to other ports of the same host");
+    assert!(received.contains("zooscope-"), "the browser sends the cookie to other ports of the same host");
     for host in ["console.example.test", "127.0.0.1"] {
         let referer = format!("referer\": \"http://{host}:{port}");
         assert!(!received.to_lowercase().contains(&referer), "{received}");

@@ -59,7 +59,9 @@ async fn assert_no_leak(
 
 /// The cookie cannot be read by scripts.
 async fn session_id(browser: &Browser) -> Secret {
-    let cookie = browser.client().get_named_cookie("zooscope").await.expect("a session");
+    let cookies = browser.client().get_all_cookies().await.unwrap();
+    let is_session = |name: &str| name.starts_with("zooscope-") && !name.ends_with("-oidc");
+    let cookie = cookies.iter().find(|cookie| is_session(cookie.name())).expect("a session");
     assert_eq!(cookie.http_only(), Some(true));
     ("the session's id", cookie.value().to_owned())
 }
@@ -136,7 +138,7 @@ fn assert_traffic_was_recorded(events: &[Value]) {
     assert!(sent, "the sign-in request was recorded");
     let has_cookie = events.iter().any(|event| {
         event["method"] == "Network.responseReceivedExtraInfo"
-            && event["params"]["headers"].to_string().contains("zooscope=")
+            && event["params"]["headers"].to_string().contains("zooscope-")
     });
     assert!(has_cookie, "the response with the cookie was recorded");
     assert!(

@@ -83,7 +83,7 @@ impl Site {
             .send(self.post("/zooscope/api/v1/login", &json!({"user": "ann", "password": PASSWORD})))
             .await;
         let cookie = response.headers()["set-cookie"].to_str().unwrap();
-        assert!(cookie.starts_with("__Secure-zooscope=") && cookie.contains("Path=/zooscope;"), "{cookie}");
+        assert!(cookie.starts_with("__Secure-zooscope-") && cookie.contains("Path=/zooscope;"), "{cookie}");
     }
 
     async fn assert_operator_can_work(&mut self) {

@@ -37,7 +37,7 @@ async fn sign_out_ends_session_and_stream() {
     for part in ["HttpOnly", "SameSite=Strict", "Path=/"] {
         assert!(cookie.contains(part), "{cookie}");
     }
-    assert!(!cookie.contains("Domain") && cookie.starts_with("zooscope="), "{cookie}");
+    assert!(!cookie.contains("Domain") && cookie.starts_with("zooscope-"), "{cookie}");
     let session: UserBody = reply.json();
     assert_eq!((session.name.as_str(), session.subject.as_str()), ("ann", "local:ann"));
     assert_eq!((session.role, session.mode, session.approver), (Role::Operator, AuthMode::Static, false));
@@ -182,7 +182,8 @@ async fn user_lists_and_ends_own_sessions() {
             let cookie = user.cookie();
             assert!(!cookie.contains(&session.id), "the id is not the cookie");
         }
-        let replay = console.with_cookie(&format!("zooscope={}", session.id));
+        let (name, _) = current.cookie().split_once('=').unwrap();
+        let replay = console.with_cookie(&format!("{name}={}", session.id));
         assert_eq!(replay.get("/session").await.status, 401);
     }
 

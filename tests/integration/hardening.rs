@@ -88,7 +88,7 @@ async fn console_with_certificate_speaks_only_tls() {
     let (bob, reply) = console.try_sign_in("bob", PASSWORD).await.unwrap();
     let cookie = reply.headers["set-cookie"].to_str().unwrap();
     assert!(
-        cookie.starts_with("__Host-zooscope=") && cookie.contains("Secure") && cookie.contains("Path=/"),
+        cookie.starts_with("__Host-zooscope-") && cookie.contains("Secure") && cookie.contains("Path=/"),
         "{cookie}"
     );
     assert!(!cookie.contains("Domain"), "{cookie}");

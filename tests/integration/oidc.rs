@@ -75,7 +75,7 @@ fn set_claim(claims: &mut Value, name: &str, value: &Value) {
 
 fn session_cookie(reply: &Reply) -> Option<String> {
     let mut cookies = reply.headers.get_all("set-cookie").iter().filter_map(|cookie| cookie.to_str().ok());
-    cookies.find(|cookie| cookie.starts_with("zooscope="))?.split(';').next().map(str::to_owned)
+    cookies.find(|cookie| !cookie.contains("-oidc="))?.split(';').next().map(str::to_owned)
 }
 
 /// The user is redirected to the sign-in page with a reason.

@@ -29,7 +29,8 @@ async fn secrets_never_leak_even_after_panic() {
     replies.push(ci.get("/session").await.text);
     let wrong = console.with_headers(&[("authorization", "Bearer wrong-canary-token")]);
     replies.push(wrong.get("/session").await.text);
-    let stale = console.with_cookie("zooscope=stale-canary-cookie");
+    let (name, _) = bob.cookie().split_once('=').unwrap();
+    let stale = console.with_cookie(&format!("{name}=stale-canary-cookie"));
     replies.push(stale.get("/session").await.text);
     replies.push(bob.post("/session/step-up", &json!({"password": "step-canary-password"})).await.text);
     let items = bob.wait_for_items("/canaries/queue", 4).await;

@@ -23,6 +23,8 @@ use super::throttle::LoginThrottle;
 use super::{Principal, proxy, single_header};
 use crate::clock;
 use crate::secret::{Secret, random_id, sha256, sha256_hex};
+use crate::storage::write_atomic_unsynced;
+use crate::telemetry::error_chain;
 
 #[derive(Debug)]
 pub struct Authenticator {
@@ -44,19 +46,44 @@ pub struct Authenticator {
 #[derive(Debug, Default)]
 pub struct Cookies {
     /// Whether browsers reach the console by TLS, its own or a trusted proxy's.
-    pub secure: bool,
-    pub base_path: String,
+    secure: bool,
+    base_path: String,
+    /// Differs between consoles. Browsers share cookies between the ports of a host, for example between two SSH tunnels.
+    console_id: String,
 }
 
 impl Cookies {
+    const ID_FILE: &str = "console-id";
+    const ID_DIGITS: usize = 8;
+
+    /// The id of the console is kept in the data folder, so that users stay signed in over a restart.
+    pub fn open(secure: bool, base_path: String, data_dir: &Path) -> Self {
+        let path = data_dir.join(Self::ID_FILE);
+        let is_valid =
+            |id: &String| id.len() == Self::ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let saved = std::fs::read_to_string(&path).ok().filter(is_valid);
+
+        let console_id = saved.unwrap_or_else(|| {
+            let id: String = random_id().chars().take(Self::ID_DIGITS).collect();
+            if let Err(error) = write_atomic_unsynced(&path, id.as_bytes()) {
+                tracing::warn!(
+                    error = error_chain(&error),
+                    "users will have to sign in again after a restart"
+                );
+            }
+            id
+        });
+        Self { secure, base_path, console_id }
+    }
+
     pub fn session_name(&self) -> String {
-        match (self.secure, self.base_path.is_empty()) {
-            (false, _) => "zooscope",
-            (true, true) => "__Host-zooscope",
+        let prefix = match (self.secure, self.base_path.is_empty()) {
+            (false, _) => "",
+            (true, true) => "__Host-",
             // Browsers accept `__Host-` only for the path `/`.
-            (true, false) => "__Secure-zooscope",
-        }
-        .to_owned()
+            (true, false) => "__Secure-",
+        };
+        format!("{prefix}zooscope-{}", self.console_id)
     }
 
     /// The cookie that ties a login at the provider to the browser that started it.

@@ -48,11 +48,11 @@ async fn password_login_starts_session() {
     assert_eq!((ann.subject.as_str(), ann.role), ("local:ann", Role::Operator));
     let id = authenticator.start_session(ann, "a browser").unwrap();
     let authenticate = |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), LOCALHOST);
-    let cookie = format!("other=1; zooscope={id}");
+    let name = authenticator.cookies.session_name();
+    let cookie = format!("other=1; {name}={id}");
     let ann = authenticate(&[("cookie", &cookie)]).unwrap().unwrap();
     assert!(authenticator.is_valid(&ann));
-    for invalid in
-        [format!("zooscope={id}0"), format!("__Host-zooscope={id}"), format!("zooscope={id}; zooscope=x")]
+    for invalid in [format!("{name}={id}0"), format!("__Host-{name}={id}"), format!("{name}={id}; {name}=x")]
     {
         assert_eq!(authenticate(&[("cookie", &invalid)]), Ok(None), "{invalid}");
     }
