@@ -368,8 +368,8 @@ impl Follower {
                 let advice = "create it, or correct the chroot in the connect string";
                 (ClusterStatus::Failed, format!("There is no znode `{chroot}`: {advice}."))
             }
-            ConnectError::ZooKeeper(Error::AuthFailed) => {
-                (ClusterStatus::Failed, "ZooKeeper refused the console's credentials.".to_owned())
+            ConnectError::ZooKeeper(error @ (Error::AuthFailed | Error::LoginRequired)) => {
+                (ClusterStatus::Failed, format!("{error}."))
             }
             ConnectError::ZooKeeper(Error::Unsupported) => {
                 (ClusterStatus::Failed, Error::Unsupported.to_string())
@@ -431,7 +431,7 @@ fn spawn_health_probe(
             let health = match timeout(PROBE_TIMEOUT, session.stat(&root)).await {
                 Ok(Ok(Some(_))) => Health::Healthy,
                 Ok(Ok(None)) => Health::ChrootMissing,
-                Ok(Err(Error::NoAnswer)) | Err(_) => Health::Unresponsive,
+                Ok(Err(Error::NoAnswer | Error::ConnectionLost)) | Err(_) => Health::Unresponsive,
                 // The watch task notices a lost connection.
                 Ok(Err(_)) => continue,
             };

@@ -89,6 +89,12 @@ impl ConnectString {
 
     /// A server may be preceded by `tcp://` or `tcp+tls://`.
     pub fn parse(text: &str) -> Result<Self, String> {
+        if let Some(corrected) = without_repeated_chroots(text) {
+            return Err(format!(
+                "the chroot must stand only once, after the last server; write `{corrected}`"
+            ));
+        }
+
         let start = text.rfind("://").map_or(0, |at| at + 3);
         let (servers, chroot) = match text[start..].find('/') {
             Some(at) => text.split_at(start + at),
@@ -111,6 +117,25 @@ impl ConnectString {
     pub fn servers(&self) -> impl ExactSizeIterator<Item = &Server> {
         self.servers.iter()
     }
+}
+
+/// Corrects `a:1/app,b:1/app`, which ZooKeeper's clients read as one server with the chroot `/app,b:1/app`. `None` if the text does not
+/// have this mistake: a chroot may contain commas.
+fn without_repeated_chroots(text: &str) -> Option<String> {
+    let parts: Vec<(&str, &str)> = text.split(',').map(split_chroot).collect();
+    let first = parts.iter().position(|(_, chroot)| !chroot.is_empty())?;
+    let chroot = parts[first].1;
+
+    let is_server = |(server, own_chroot): &(&str, &str)| {
+        Server::parse(server).is_ok() && (server.contains(':') || *own_chroot == chroot)
+    };
+    let servers: Vec<&str> = parts.iter().map(|(server, _)| server.trim()).collect();
+    parts[first + 1..].iter().any(is_server).then(|| format!("{}{chroot}", servers.join(",")))
+}
+
+fn split_chroot(text: &str) -> (&str, &str) {
+    let start = text.find("://").map_or(0, |at| at + 3);
+    text[start..].find('/').map_or((text, ""), |at| text.split_at(start + at))
 }
 
 impl Server {
@@ -185,6 +210,7 @@ mod tests {
             ("a:1,b:2/app/x", "a:1,b:2/app/x"),
             ("tcp+tls://a:1,b:2", "tcp+tls://a:1,b:2"),
             ("[::1]:2181/chroot", "[::1]:2181/chroot"),
+            ("a:1/x,y/z", "a:1/x,y/z"),
             ("10.0.0.1:2181/", "10.0.0.1:2181"),
         ] {
             assert_eq!(ConnectString::parse(text).map(|c| c.to_string()).as_deref(), Ok(canonical), "{text}");
@@ -205,6 +231,10 @@ mod tests {
             ("http://a:1", "not a host name"),
             ("a:1/x/../y", "chroot"),
             ("a:1//", "chroot"),
+            ("a:1/app,b:2/app", "write `a:1,b:2/app`"),
+            ("a/app/x, b/app/x", "write `a,b/app/x`"),
+            ("a:1/app,b:2", "write `a:1,b:2/app`"),
+            ("tcp+tls://a:1/app,tcp+tls://b:2/app", "write `tcp+tls://a:1,tcp+tls://b:2/app`"),
         ] {
             let error = ConnectString::parse(text).expect_err(text);
             assert!(error.contains(expected), "{text}: {error}");

@@ -3,7 +3,10 @@
 //!
 //! The client connects to a port on loopback. A connection to a server that exceeds the limits is closed, which ends in a new session.
 
-use std::collections::VecDeque;
+mod handshake;
+mod requests;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -18,20 +21,21 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_util::either::Either;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_protocol::Zxid;
 
+use self::handshake::{ConnectFailure, ServerStream};
+use self::requests::forward_requests;
 use super::connect::{ConnectOptions, Server};
 use crate::telemetry::error_chain;
 
-/// Applies to the connection and to the TLS handshake.
+/// Applies to all steps together until a server has opened the session.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long answers are still forwarded after the client has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 64 * 1024;
+/// Far more than the console sends.
+const MAX_REQUEST_BYTES: usize = 16 * 1024 * 1024;
 /// An event contains one path, and ZooKeeper limits requests to 1 MiB.
 const MAX_EVENT_BYTES: usize = 1024 * 1024 + 64;
 /// The client sends this instead of a session request to find a server that accepts writes.
@@ -60,8 +64,8 @@ struct Upstream {
 #[derive(Debug, Default)]
 pub(super) struct RelayState {
     pub(super) backlog: EventBacklog,
-    /// Why the last attempt to reach a server failed.
-    pub(super) connect_error: Mutex<Option<String>>,
+    /// For the address of a server, why its last attempt to open a session failed.
+    connect_failures: Mutex<BTreeMap<String, String>>,
     /// The server of the newest connection.
     pub(super) server: Mutex<Option<Server>>,
     /// The number of replies, and so of this session's requests.
@@ -70,14 +74,6 @@ pub(super) struct RelayState {
 
 #[derive(Debug, thiserror::Error)]
 enum RelayError {
-    #[error("cannot connect to the server")]
-    Unreachable(#[source] io::Error),
-    #[error("connecting to the server timed out")]
-    ConnectTimeout,
-    #[error("the server's certificate is not trusted")]
-    UntrustedCertificate(#[source] io::Error),
-    #[error("the server's host name cannot be part of a certificate")]
-    InvalidServerName,
     #[error("the server announced a reply of {0} bytes, which is invalid or too long")]
     InvalidReplyLength(i32),
     #[error("the server sends events faster than they are processed")]
@@ -124,64 +120,76 @@ async fn accept(listener: TcpListener, upstream: Arc<Upstream>) {
         }
         let upstream = upstream.clone();
         tokio::spawn(async move {
-            let address = &upstream.server;
-            let server = match upstream.connect().await {
-                Ok(server) => server,
-                Err(error) => {
-                    // Before the client's connection is closed, so that the client's error can be explained.
-                    let error = format!("{address}: {}", error_chain(&error));
-                    *upstream.state.connect_error.lock() = Some(error);
-                    return;
-                }
-            };
             // The client notices and reports a lost connection.
-            if let Err(error) = upstream.forward(client, server).await
+            if let Err(error) = upstream.serve(client).await
                 && !matches!(error, RelayError::Io(_))
             {
-                tracing::warn!(server = %address, error = %error_chain(&error), "closed the connection to ZooKeeper");
+                tracing::warn!(server = %upstream.server, error = %error_chain(&error), "closed the connection to ZooKeeper");
             }
         });
     }
 }
 
-impl Upstream {
-    async fn connect(&self) -> Result<Either<TcpStream, TlsStream<TcpStream>>, RelayError> {
-        let host = &self.server.host;
-        let connecting = TcpStream::connect((host.as_str(), self.server.port));
-        let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| RelayError::ConnectTimeout)?;
-        let stream = stream.map_err(RelayError::Unreachable)?;
-        stream.set_nodelay(true)?;
-        let Some(tls) = &self.tls else { return Ok(Either::Left(stream)) };
-        let name = ServerName::try_from(host.clone()).map_err(|_| RelayError::InvalidServerName)?;
-        let handshake = timeout(CONNECT_TIMEOUT, tls.connect(name, stream)).await;
-        let stream = handshake.map_err(|_| RelayError::ConnectTimeout)?;
-        Ok(Either::Right(stream.map_err(RelayError::UntrustedCertificate)?))
-    }
+impl RelayState {
+    /// Why servers have not opened a session, as `ADDRESS, ADDRESS: cause; ADDRESS: cause`. `None` if no attempt has failed.
+    pub(super) fn describe_failures(&self) -> Option<String> {
+        let failures = self.connect_failures.lock();
+        let mut addresses_by_cause = BTreeMap::<&str, Vec<&str>>::new();
+        for (address, cause) in failures.iter() {
+            addresses_by_cause.entry(cause).or_default().push(address);
+        }
 
-    async fn forward(
-        &self,
-        client: TcpStream,
-        server: impl AsyncRead + AsyncWrite + Unpin,
-    ) -> Result<(), RelayError> {
+        let describe = |(cause, addresses): (&str, Vec<&str>)| format!("{}: {cause}", addresses.join(", "));
+        let parts: Vec<String> = addresses_by_cause.into_iter().map(describe).collect();
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+}
+
+impl Upstream {
+    async fn serve(&self, mut client: TcpStream) -> Result<(), RelayError> {
         client.set_nodelay(true)?;
-        let (mut from_client, mut to_client) = client.into_split();
-        let (mut from_server, mut to_server) = tokio::io::split(server);
         let mut first = [0; 4];
-        from_client.read_exact(&mut first).await?;
-        to_server.write_all(&first).await?;
-        to_server.flush().await?;
-        let requests = async {
-            copy(&mut from_client, &mut to_server).await?;
-            to_server.shutdown().await
-        };
-        let replies = async {
-            if &first == ISRO_COMMAND {
-                copy(&mut (&mut from_server).take(MAX_ISRO_ANSWER_BYTES), &mut to_client).await?;
+        client.read_exact(&mut first).await?;
+        if &first == ISRO_COMMAND {
+            return Ok(timeout(CONNECT_TIMEOUT, self.forward_isro(client)).await.unwrap_or(Ok(()))?);
+        }
+
+        // Nothing else is forwarded before the server has answered, so that passwords only go to ZooKeeper.
+        let request = read_frame(&mut first.as_slice().chain(&mut client), MAX_REQUEST_BYTES).await?;
+        let (server, response) = match timeout(CONNECT_TIMEOUT, self.handshake(&request)).await {
+            Ok(Ok(opened)) => opened,
+            Ok(Err(failure)) => {
+                // Before the client's connection is closed, so that the client's error can be explained.
+                self.record_failure(&failure);
                 return Ok(());
             }
-            self.forward_replies(&mut from_server, &mut to_client).await
+            Err(_) => return Ok(()),
         };
+
+        self.state.connect_failures.lock().remove(&self.server.to_string());
+        *self.state.server.lock() = Some(self.server.clone());
+        write_frame(&mut client, &response).await?;
+        self.forward(client, server).await
+    }
+
+    fn record_failure(&self, failure: &ConnectFailure) {
+        self.state.connect_failures.lock().insert(self.server.to_string(), failure.to_string());
+    }
+
+    async fn forward_isro(&self, mut client: TcpStream) -> io::Result<()> {
+        let mut server = self.connect(|_| {}).await.map_err(io::Error::other)?;
+        server.write_all(ISRO_COMMAND).await?;
+        server.flush().await?;
+        copy(&mut server.take(MAX_ISRO_ANSWER_BYTES), &mut client).await.map(drop)
+    }
+
+    async fn forward(&self, client: TcpStream, server: ServerStream) -> Result<(), RelayError> {
+        let (from_client, mut to_client) = client.into_split();
+        let (mut from_server, to_server) = tokio::io::split(server);
+        let requests = forward_requests(from_client, to_server);
+        let replies = self.forward_replies(&mut from_server, &mut to_client);
         tokio::pin!(requests, replies);
+
         tokio::select! {
             closed = &mut requests => {
                 closed?;
@@ -199,7 +207,6 @@ impl Upstream {
     ) -> Result<(), RelayError> {
         let mut server = BufReader::with_capacity(BUFFER_BYTES, server);
         let mut client = BufWriter::with_capacity(BUFFER_BYTES, client);
-        *self.state.server.lock() = Some(self.server.clone());
         let mut last_zxid = Zxid::default();
         loop {
             // Flush before waiting for more.
@@ -242,6 +249,28 @@ impl Upstream {
             }
         }
     }
+}
+
+/// Reads a message that is preceded by its length. Fails with `InvalidData` if it is longer than `max_bytes`.
+async fn read_frame(stream: &mut (impl AsyncRead + Unpin), max_bytes: usize) -> io::Result<Vec<u8>> {
+    let length = stream.read_u32().await? as usize;
+    if length > max_bytes {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the message is too long"));
+    }
+
+    let mut frame = vec![0; length];
+    stream.read_exact(&mut frame).await?;
+    Ok(frame)
+}
+
+async fn write_frame(stream: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
+    stream.write_all(&with_length(frame)).await?;
+    stream.flush().await
+}
+
+fn with_length(bytes: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+    [&length.to_be_bytes(), bytes].concat()
 }
 
 /// Counts the forwarded events that are still in the client's queue.

@@ -2,20 +2,23 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 use zookeeper_client as zk;
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
-use super::Error;
 use super::connect::{ConnectOptions, Scheme};
 use super::relay::{Relay, RelayState};
 use super::srvr::count_requests;
+use super::{Error, Reaction};
 
 /// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a writable session retries one throttled request.
+const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
+const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The bits of ZooKeeper's permissions.
 const PERMISSIONS: [(zk::Permission, u32); 5] = [
@@ -36,9 +39,16 @@ static CONSOLE_ACL: [zk::Acl; 2] = [
 #[derive(Debug, Clone)]
 pub struct SessionHandle {
     client: zk::Client,
+    purpose: Purpose,
     authenticated: bool,
     // After the client, because it forwards the request that closes the session.
     pub(super) relay: Arc<Relay>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Reading,
+    Writing,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,12 +128,31 @@ pub enum CommitError {
 }
 
 impl SessionHandle {
-    /// Fails with [`Error::NoAnswer`] if no server with a valid certificate answers within about `session_timeout`.
+    /// Opens a session for reading, also on a read-only server. Each server is tried once, within about `session_timeout`.
+    ///
+    /// Fails with [`Error::Connect`], [`Error::LoginRequired`] or [`Error::AuthFailed`], and with [`Error::NoAnswer`] if a server
+    /// opens the session and then stops answering.
     pub async fn open(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
+        Self::open_for(Purpose::Reading, options, session_timeout).await
+    }
+
+    /// Like [`Self::open`], but skips read-only servers. The session retries throttled requests for a few seconds.
+    pub async fn open_writable(options: &ConnectOptions, session_timeout: Duration) -> Result<Self, Error> {
+        Self::open_for(Purpose::Writing, options, session_timeout).await
+    }
+
+    async fn open_for(
+        purpose: Purpose,
+        options: &ConnectOptions,
+        session_timeout: Duration,
+    ) -> Result<Self, Error> {
         let relay = Relay::start(options).await.map_err(|error| Error::Connect(error.to_string()))?;
+
         let mut connector = zk::Client::connector()
             .with_session_timeout(session_timeout)
-            .with_readonly(true)
+            .with_readonly(purpose == Purpose::Reading)
+            // Only makes the client send `create`, which every server knows, instead of `create2`.
+            .with_server_version(3, 4, 0)
             .with_fail_eagerly();
         if let Some(credentials) = &options.credentials {
             let (user, password) = (&credentials.user, credentials.password.expose());
@@ -134,19 +163,25 @@ impl SessionHandle {
                 }
             };
         }
+
         let chroot = options.connect.chroot();
         let chroot = if chroot.is_root() { "" } else { chroot.as_str() };
         let servers: Vec<_> = relay.addresses.iter().map(ToString::to_string).collect();
         let client = connector.connect(&format!("{}{chroot}", servers.join(","))).await;
-        let connect_error = relay.state.connect_error.lock().clone();
+
+        let authenticated = options.credentials.is_some();
+        let failures = relay.state.describe_failures();
         let client = client.map_err(|error| match Error::from(error) {
-            Error::NoAnswer => connect_error.clone().map_or(Error::NoAnswer, Error::Connect),
+            Error::AuthFailed if !authenticated => Error::LoginRequired,
+            error if error.reaction() == Reaction::NewSession => {
+                failures.clone().map_or(error, Error::Connect)
+            }
             error => error,
         })?;
-        if let Some(error) = connect_error {
+        if let Some(error) = failures {
             tracing::warn!(error, "connected to ZooKeeper, but another of its servers cannot be used");
         }
-        Ok(Self { client, authenticated: options.credentials.is_some(), relay: Arc::new(relay) })
+        Ok(Self { client, purpose, authenticated, relay: Arc::new(relay) })
     }
 
     pub fn id(&self) -> SessionId {
@@ -197,13 +232,22 @@ impl SessionHandle {
         Ok(answers.into_iter().map(to_read_result).collect())
     }
 
-    /// `None` if the znode does not exist. No permission is needed.
+    /// `None` if the znode does not exist. Since 3.8.4 and 3.9.2, it needs READ permission (ZOOKEEPER-2590).
     pub async fn stat(&self, path: &ZnodePath) -> Result<Option<Stat>, Error> {
-        Ok(with_timeout(self.client.check_stat(path.as_str())).await?.map(|stat| to_stat(&stat)))
+        Ok(self.request(|| self.client.check_stat(path.as_str())).await?.map(|stat| to_stat(&stat)))
+    }
+
+    /// Needs no permission.
+    pub async fn exists(&self, path: &ZnodePath) -> Result<bool, Error> {
+        match self.stat(path).await {
+            Ok(stat) => Ok(stat.is_some()),
+            Err(Error::NoAuth) => Ok(true),
+            Err(error) => Err(error),
+        }
     }
 
     pub async fn data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), Error> {
-        let (data, stat) = with_timeout(self.client.get_data(path.as_str())).await?;
+        let (data, stat) = self.request(|| self.client.get_data(path.as_str())).await?;
         Ok((data, to_stat(&stat)))
     }
 
@@ -213,7 +257,7 @@ impl SessionHandle {
     }
 
     pub async fn children(&self, path: &ZnodePath) -> Result<Vec<String>, Error> {
-        with_timeout(self.client.list_children(path.as_str())).await
+        self.request(|| self.client.list_children(path.as_str())).await
     }
 
     pub async fn acl(&self, path: &ZnodePath) -> Result<Vec<AclEntry>, Error> {
@@ -221,39 +265,57 @@ impl SessionHandle {
     }
 
     pub async fn acl_and_stat(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
-        let (acls, stat) = with_timeout(self.client.get_acl(path.as_str())).await?;
+        let (acls, stat) = self.request(|| self.client.get_acl(path.as_str())).await?;
         Ok((acls.iter().map(to_acl_entry).collect(), to_stat(&stat)))
     }
 
     /// Replaces the ACL if it has this version, and returns the new stat.
     pub async fn set_acl(&self, path: &ZnodePath, acl: &[AclEntry], acl_version: i32) -> Result<Stat, Error> {
         let acl: Vec<zk::Acl> = acl.iter().map(from_acl_entry).collect();
-        Ok(to_stat(&with_timeout(self.client.set_acl(path.as_str(), &acl, Some(acl_version))).await?))
+        Ok(to_stat(&self.request(|| self.client.set_acl(path.as_str(), &acl, Some(acl_version))).await?))
     }
 
     /// Waits until the server has caught up with the leader.
     pub async fn sync(&self) -> Result<(), Error> {
-        with_timeout(self.client.sync("/")).await
+        self.request(|| self.client.sync("/")).await
     }
 
     /// Replaces the data if it has this version, and returns the new stat.
     pub async fn set_data(&self, path: &ZnodePath, data: &[u8], version: i32) -> Result<Stat, Error> {
-        Ok(to_stat(&with_timeout(self.client.set_data(path.as_str(), data, Some(version))).await?))
+        Ok(to_stat(&self.request(|| self.client.set_data(path.as_str(), data, Some(version))).await?))
     }
 
     /// Creates a persistent znode with the ACL of the console's own znodes.
     pub async fn create(&self, path: &ZnodePath, data: &[u8]) -> Result<(), Error> {
         let options = zk::CreateMode::Persistent.with_acls(self.console_acl());
-        with_timeout(self.client.create(path.as_str(), data, &options)).await.map(drop)
+        self.request(|| self.client.create(path.as_str(), data, &options)).await.map(drop)
     }
 
     pub async fn delete(&self, path: &ZnodePath, version: i32) -> Result<(), Error> {
-        with_timeout(self.client.delete(path.as_str(), Some(version))).await
+        self.request(|| self.client.delete(path.as_str(), Some(version))).await
     }
 
     /// Executes all writes or none. Returns the paths of the created znodes.
     pub async fn commit(&self, writes: &[Write]) -> Result<Vec<ZnodePath>, CommitError> {
-        let failed = |error: zk::Error| CommitError::Failed(error.into());
+        let transaction = || async {
+            match self.multi_writer(writes)?.commit().await {
+                Ok(results) => Ok(Ok(results)),
+                Err(zk::MultiWriteError::OperationFailed { index, source }) => {
+                    Ok(Err(CommitError::Refused { index, source: source.into() }))
+                }
+                Err(zk::MultiWriteError::RequestFailed { source }) => Err(source),
+            }
+        };
+        let results = self.request(transaction).await.map_err(CommitError::Failed)??;
+
+        let created = results.into_iter().filter_map(|result| match result {
+            zk::MultiWriteResult::Create { path, .. } => ZnodePath::parse(&path).ok(),
+            _ => None,
+        });
+        Ok(created.collect())
+    }
+
+    fn multi_writer(&self, writes: &[Write]) -> Result<zk::MultiWriter<'_>, zk::Error> {
         let mut writer = self.client.new_multi_writer();
         for write in writes {
             match write {
@@ -266,23 +328,25 @@ impl SessionHandle {
                     let acls = acls.as_deref().map_or(self.console_acl(), zk::Acls::new);
                     writer.add_create(path.as_str(), data, &create_options(*mode, acls))
                 }
-            }
-            .map_err(failed)?;
+            }?;
         }
-        let results = match timeout(REQUEST_TIMEOUT, writer.commit()).await {
-            Ok(results) => results.map_err(|error| match error {
-                zk::MultiWriteError::OperationFailed { index, source } => {
-                    CommitError::Refused { index, source: source.into() }
-                }
-                zk::MultiWriteError::RequestFailed { source } => failed(source),
-            })?,
-            Err(_) => return Err(CommitError::Failed(Error::NoAnswer)),
-        };
-        let created = results.into_iter().filter_map(|result| match result {
-            zk::MultiWriteResult::Create { path, .. } => ZnodePath::parse(&path).ok(),
-            _ => None,
-        });
-        Ok(created.collect())
+        Ok(writer)
+    }
+
+    /// Sends a request. Retrying is safe for writes too, because the server drops a throttled request before it executes it.
+    async fn request<T, F>(&self, send: impl Fn() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, zk::Error>>,
+    {
+        let start = Instant::now();
+        loop {
+            let may_retry = self.purpose == Purpose::Writing && start.elapsed() < THROTTLE_TIMEOUT;
+            match with_timeout(send()).await {
+                Err(error) if may_retry && error.reaction() == Reaction::Retry => {}
+                result => return result,
+            }
+            tokio::time::sleep(THROTTLE_PAUSE).await;
+        }
     }
 
     /// Without credentials, the console cannot be distinguished from other clients.

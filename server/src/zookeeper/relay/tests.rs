@@ -36,19 +36,8 @@ async fn open_session(misbehavior: Misbehavior) -> (SessionHandle, Arc<AtomicU64
     (SessionHandle::open(&options, Duration::from_secs(15)).await.unwrap(), accepted)
 }
 
-async fn read_frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
-    let length = stream.read_i32().await?;
-    let mut frame = vec![0; usize::try_from(length).unwrap_or_default()];
-    stream.read_exact(&mut frame).await?;
-    Ok(frame)
-}
-
-fn framed(body: &[u8]) -> Vec<u8> {
-    [&u32::try_from(body.len()).unwrap().to_be_bytes(), body].concat()
-}
-
 fn reply(xid: [u8; 4], body: &[u8]) -> Vec<u8> {
-    framed(&[&xid, &1_i64.to_be_bytes()[..], &0_i32.to_be_bytes(), body].concat())
+    with_length(&[&xid, &1_i64.to_be_bytes()[..], &0_i32.to_be_bytes(), body].concat())
 }
 
 /// A created event for a path of this length.
@@ -63,12 +52,12 @@ async fn serve(
     misbehavior: Misbehavior,
     accepted: Arc<AtomicU64>,
 ) -> std::io::Result<()> {
-    read_frame(&mut stream).await?;
+    read_frame(&mut stream, MAX_REQUEST_BYTES).await?;
     let session =
         [&[0; 4][..], &15_000_i32.to_be_bytes(), &7_i64.to_be_bytes(), &16_i32.to_be_bytes(), &[1; 16], &[0]];
-    stream.write_all(&framed(&session.concat())).await?;
+    stream.write_all(&with_length(&session.concat())).await?;
     loop {
-        let request = read_frame(&mut stream).await?;
+        let request = read_frame(&mut stream, MAX_REQUEST_BYTES).await?;
         let xid: [u8; 4] = request[..4].try_into().unwrap();
         stream.write_all(&reply(xid, &[0; 4])).await?;
         // `addWatch`
@@ -94,7 +83,7 @@ async fn serve(
         // The other 28 bytes are xid, zxid, error, type, state and the length of the path.
         Misbehavior::Event(length) => stream.write_all(&event(length - 28)).await?,
     }
-    while read_frame(&mut stream).await.is_ok() {}
+    while read_frame(&mut stream, MAX_REQUEST_BYTES).await.is_ok() {}
     Ok(())
 }
 

@@ -1,0 +1,210 @@
+//! The errors of ZooKeeper and its client, each with a sentence and a reaction. The codes are those of `KeeperException.Code`.
+
+use zookeeper_client as zk;
+
+/// Why a request failed. The sentences start in lower case and have no full stop.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("the znode does not exist")]
+    NoNode,
+    #[error("the znode exists already")]
+    NodeExists,
+    #[error("the ACL does not allow it")]
+    NoAuth,
+    #[error("the version has changed")]
+    BadVersion,
+    #[error("the ACL is invalid")]
+    InvalidAcl,
+    #[error("the znode has children")]
+    NotEmpty,
+    #[error("an ephemeral znode cannot have children")]
+    NoChildrenForEphemerals,
+    #[error("a local session cannot create ephemeral znodes")]
+    EphemeralOnLocalSession,
+    #[error("the watch does not exist")]
+    NoWatcher,
+    #[error("a hard quota is full; delete znodes, or raise the limit in /zookeeper/quota")]
+    QuotaExceeded,
+    #[error("the request has an invalid argument: {0}")]
+    BadArguments(&'static str),
+    #[error("the request has an invalid callback")]
+    InvalidCallback,
+    #[error("ZooKeeper rejected the request as a misuse of its API")]
+    Api,
+    #[error("the server does not support this operation")]
+    Unsupported,
+    /// The server also sends this for any exception while it processes a request, such as `addWatch` with `WatchManagerOptimized`.
+    #[error("the server could not decode or process the request; see its log")]
+    Marshalling,
+    #[error("reconfiguration is disabled")]
+    ReconfigDisabled,
+    #[error("another reconfiguration is in progress")]
+    ReconfigInProgress,
+    #[error("the new configuration has no quorum")]
+    NewConfigNoQuorum,
+
+    /// The server has dropped the request without executing it, and keeps the connection.
+    #[error("ZooKeeper is overloaded and throttles requests")]
+    Throttled,
+
+    #[error("the server has no quorum and is read-only")]
+    ReadOnly,
+    #[error("the session has ended")]
+    SessionEnded,
+    #[error("the session has moved to another server")]
+    SessionMoved,
+    #[error("the server does not know the session")]
+    UnknownSession,
+    #[error("the connection to ZooKeeper was lost")]
+    ConnectionLost,
+    /// The request may have been executed or not.
+    #[error("ZooKeeper does not answer")]
+    NoAnswer,
+    #[error("the request timed out in the server")]
+    ServerTimeout,
+    #[error("the server had an internal error; see its log")]
+    System,
+    #[error("the server found its state inconsistent; see its log")]
+    RuntimeInconsistency,
+    #[error("the server found its data inconsistent; see its log")]
+    DataInconsistency,
+    #[error("the server returned the unknown error code {0}")]
+    UnknownCode(i32),
+    #[error("the server's reply cannot be decoded: {0}")]
+    InvalidReply(String),
+    #[error("the ZooKeeper client failed: {0}")]
+    Client(String),
+    /// Why no session could be opened: the address and the cause for each server that was tried.
+    #[error("{0}")]
+    Connect(String),
+
+    #[error(
+        "ZooKeeper requires a login, and the console has no credentials; set [cluster.auth] in the configuration"
+    )]
+    LoginRequired,
+    /// The server also refuses valid credentials of a scheme that `enforce.auth.schemes` does not list.
+    #[error("ZooKeeper refused the console's credentials; check the scheme, the user and the password")]
+    AuthFailed,
+}
+
+/// What the caller of a failed request should do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reaction {
+    /// Accept the refusal. The session stays usable.
+    Accept,
+    /// Send the request again on this session, after a pause.
+    Retry,
+    /// Open a new session, which may be on another server.
+    NewSession,
+    /// Tell the operator. New sessions fail too, until the configuration of the console or the servers changes.
+    Reconfigure,
+}
+
+impl Error {
+    pub fn reaction(&self) -> Reaction {
+        match self {
+            Self::NoNode
+            | Self::NodeExists
+            | Self::NoAuth
+            | Self::BadVersion
+            | Self::InvalidAcl
+            | Self::NotEmpty
+            | Self::NoChildrenForEphemerals
+            | Self::EphemeralOnLocalSession
+            | Self::NoWatcher
+            | Self::QuotaExceeded
+            | Self::BadArguments(_)
+            | Self::InvalidCallback
+            | Self::Api
+            | Self::Unsupported
+            | Self::Marshalling
+            | Self::ReconfigDisabled
+            | Self::ReconfigInProgress
+            | Self::NewConfigNoQuorum => Reaction::Accept,
+            Self::Throttled => Reaction::Retry,
+            Self::ReadOnly
+            | Self::SessionEnded
+            | Self::SessionMoved
+            | Self::UnknownSession
+            | Self::ConnectionLost
+            | Self::NoAnswer
+            | Self::ServerTimeout
+            | Self::System
+            | Self::RuntimeInconsistency
+            | Self::DataInconsistency
+            | Self::UnknownCode(_)
+            | Self::InvalidReply(_)
+            | Self::Client(_)
+            | Self::Connect(_) => Reaction::NewSession,
+            Self::LoginRequired | Self::AuthFailed => Reaction::Reconfigure,
+        }
+    }
+
+    /// Whether ZooKeeper certainly changed nothing, because it refused the request.
+    pub fn is_refusal(&self) -> bool {
+        match self.reaction() {
+            // The server also sends this if it fails to build the reply to a write that it has applied (`FinalRequestProcessor`).
+            Reaction::Accept => *self != Self::Marshalling,
+            Reaction::Retry => true,
+            Reaction::NewSession => matches!(self, Self::ReadOnly | Self::Connect(_)),
+            // The client fails all pending requests with it, also those that the server has executed.
+            Reaction::Reconfigure => false,
+        }
+    }
+
+    /// The codes for which `zookeeper_client` has no variant.
+    fn from_code(code: i32) -> Self {
+        match code {
+            -1 => Self::System,
+            -2 => Self::RuntimeInconsistency,
+            -3 => Self::DataInconsistency,
+            -4 => Self::ConnectionLost,
+            -7 | -122 => Self::ServerTimeout,
+            -12 => Self::UnknownSession,
+            -13 => Self::NewConfigNoQuorum,
+            -14 => Self::ReconfigInProgress,
+            -100 => Self::Api,
+            -113 => Self::InvalidCallback,
+            -120 => Self::EphemeralOnLocalSession,
+            code => Self::UnknownCode(code),
+        }
+    }
+}
+
+impl From<zk::Error> for Error {
+    fn from(error: zk::Error) -> Self {
+        match error {
+            zk::Error::NoNode => Self::NoNode,
+            zk::Error::NodeExists => Self::NodeExists,
+            zk::Error::NoAuth => Self::NoAuth,
+            zk::Error::BadVersion => Self::BadVersion,
+            zk::Error::InvalidAcl => Self::InvalidAcl,
+            zk::Error::NotEmpty => Self::NotEmpty,
+            zk::Error::NoChildrenForEphemerals => Self::NoChildrenForEphemerals,
+            zk::Error::NoWatcher => Self::NoWatcher,
+            zk::Error::QuotaExceeded => Self::QuotaExceeded,
+            zk::Error::BadArguments(reason) => Self::BadArguments(reason),
+            zk::Error::Unimplemented => Self::Unsupported,
+            zk::Error::MarshallingError => Self::Marshalling,
+            zk::Error::ReconfigDisabled => Self::ReconfigDisabled,
+            zk::Error::Throttled => Self::Throttled,
+            zk::Error::NotReadOnly => Self::ReadOnly,
+            zk::Error::SessionExpired | zk::Error::ClientClosed => Self::SessionEnded,
+            zk::Error::SessionMoved => Self::SessionMoved,
+            zk::Error::ConnectionLoss => Self::ConnectionLost,
+            zk::Error::Timeout | zk::Error::NoHosts => Self::NoAnswer,
+            zk::Error::RuntimeInconsistent => Self::RuntimeInconsistency,
+            // Also the code -124, "a login is required". `SessionHandle::open` tells them apart.
+            zk::Error::AuthFailed => Self::AuthFailed,
+            zk::Error::UnexpectedErrorCode(code) => Self::from_code(code),
+            zk::Error::UnmarshalError { .. } => Self::InvalidReply(error.to_string()),
+            zk::Error::UnexpectedError(message) => Self::Client(message),
+            // The client's own timeout has no variant (0.11.2, `session/mod.rs`).
+            zk::Error::Custom(custom) if custom.to_string().starts_with("no response") => Self::NoAnswer,
+            // I/O errors, and the client's move from a read-only server to a writable one.
+            zk::Error::Custom(_) => Self::ConnectionLost,
+            // The client's enum is `non_exhaustive`. The arms above cover the pinned version.
+            _ => Self::Client(error.to_string()),
+        }
+    }
+}

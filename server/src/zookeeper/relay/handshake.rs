@@ -1,0 +1,165 @@
+//! Opens a session on one server, or finds out why that fails.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::AsyncReadExt as _;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
+use tokio_util::either::Either;
+
+use super::{Upstream, read_frame, write_frame};
+use crate::zookeeper::Server;
+
+/// Long enough for one lost packet, and short enough to report a wrong address quickly.
+const TCP_TIMEOUT: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_SRVR_BYTES: u64 = 4 * 1024;
+/// A `ConnectResponse` has 37 bytes.
+const MAX_RESPONSE_BYTES: usize = 256;
+/// A `ConnectResponse` starts with this.
+const PROTOCOL_VERSION: [u8; 4] = [0; 4];
+
+pub(super) type ServerStream = Either<TcpStream, TlsStream<TcpStream>>;
+
+/// Why a server has not opened a session.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ConnectFailure {
+    #[error("the lookup of the host name timed out")]
+    LookupTimeout,
+    #[error("the host name cannot be resolved ({0})")]
+    UnknownHost(io::Error),
+    #[error("the connection was refused; check that ZooKeeper runs there")]
+    Refused,
+    #[error("the connection timed out; check the address and the firewall")]
+    Timeout,
+    #[error("the host cannot be reached ({0})")]
+    Unreachable(io::Error),
+    #[error("the server's host name cannot be part of a certificate")]
+    InvalidServerName,
+    #[error("the server's certificate is not trusted ({0})")]
+    UntrustedCertificate(io::Error),
+    #[error("the TLS handshake failed ({0}); check that this is ZooKeeper's secureClientPort")]
+    NoTls(io::Error),
+    #[error(
+        "the server closed the TLS connection; it may have no quorum, or need another client certificate in [cluster.tls]"
+    )]
+    ClosedAfterTls,
+    #[error("the port expects TLS; write tcp+tls:// before the server and set `ca` in [cluster.tls]")]
+    TlsRequired,
+    #[error(
+        "the server accepts the connection and does not answer; it hangs, or this is not ZooKeeper's client port"
+    )]
+    Silent,
+    #[error("the answer is not ZooKeeper's protocol; check the port")]
+    NotZooKeeper,
+    #[error("the server runs but serves no clients, because it has no quorum or is still starting")]
+    NotServing,
+    #[error("the server has no quorum and is read-only")]
+    ReadOnly,
+    #[error("the server runs but refused a session; see its log")]
+    SessionRefused,
+    #[error(
+        "the server closed the connection without an answer; check the port and the server's maxClientCnxns"
+    )]
+    Closed,
+}
+
+impl Upstream {
+    /// Sends the client's `ConnectRequest`, and returns the connection with the server's `ConnectResponse`.
+    ///
+    /// The client can give up at any moment, so each step first records the failure that would explain a timeout.
+    pub(super) async fn handshake(&self, request: &[u8]) -> Result<(ServerStream, Vec<u8>), ConnectFailure> {
+        let mut server = self.connect(|failure| self.record_failure(failure)).await?;
+
+        let response = async {
+            write_frame(&mut server, request).await?;
+            read_frame(&mut server, MAX_RESPONSE_BYTES).await
+        };
+        let failure = match response.await {
+            Ok(response) if response.starts_with(&PROTOCOL_VERSION) => return Ok((server, response)),
+            Ok(_) => ConnectFailure::NotZooKeeper,
+            Err(_) if self.tls.is_some() => return Err(ConnectFailure::ClosedAfterTls),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => ConnectFailure::NotZooKeeper,
+            Err(_) => ConnectFailure::Closed,
+        };
+
+        self.record_failure(&failure);
+        Err(diagnose(&self.server).await.unwrap_or(failure))
+    }
+
+    /// Connects with TCP and, if configured, TLS. `on_step` gets the failure that would explain a timeout from then on.
+    pub(super) async fn connect(
+        &self,
+        on_step: impl Fn(&ConnectFailure),
+    ) -> Result<ServerStream, ConnectFailure> {
+        let Server { host, port, .. } = &self.server;
+        on_step(&ConnectFailure::LookupTimeout);
+        let addresses = lookup_host((host.as_str(), *port)).await.map_err(ConnectFailure::UnknownHost)?;
+        let addresses: Vec<SocketAddr> = addresses.collect();
+
+        on_step(&ConnectFailure::Timeout);
+        let stream = timeout(TCP_TIMEOUT, TcpStream::connect(addresses.as_slice())).await;
+        let stream = stream.map_err(|_| ConnectFailure::Timeout)?.map_err(|error| match error.kind() {
+            io::ErrorKind::ConnectionRefused => ConnectFailure::Refused,
+            _ => ConnectFailure::Unreachable(error),
+        })?;
+        stream.set_nodelay(true).map_err(ConnectFailure::Unreachable)?;
+
+        on_step(&ConnectFailure::Silent);
+        let Some(tls) = &self.tls else { return Ok(Either::Left(stream)) };
+        let name = ServerName::try_from(host.clone()).map_err(|_| ConnectFailure::InvalidServerName)?;
+        tls.connect(name, stream).await.map(Either::Right).map_err(|error| match tls_error(&error) {
+            Some(rustls::Error::InvalidCertificate(_)) => ConnectFailure::UntrustedCertificate(error),
+            Some(rustls::Error::AlertReceived(_)) => ConnectFailure::ClosedAfterTls,
+            _ => ConnectFailure::NoTls(error),
+        })
+    }
+}
+
+/// ZooKeeper refuses a session by closing the connection, whatever the reason is. Probes tell the reasons apart.
+async fn diagnose(server: &Server) -> Option<ConnectFailure> {
+    if server.tls {
+        return None;
+    }
+
+    let mut status = String::new();
+    let query = async { server.send_word("srvr", MAX_SRVR_BYTES).await?.read_to_string(&mut status).await };
+    timeout(PROBE_TIMEOUT, query).await.ok();
+
+    if status.contains("not currently serving requests") {
+        Some(ConnectFailure::NotServing)
+    } else if status.contains("Mode: read-only") {
+        Some(ConnectFailure::ReadOnly)
+    } else if status.contains("Mode: ") || status.contains("not in the whitelist") {
+        Some(ConnectFailure::SessionRefused)
+    } else {
+        let speaks_tls = timeout(PROBE_TIMEOUT, speaks_tls(server)).await.unwrap_or(false);
+        speaks_tls.then_some(ConnectFailure::TlsRequired)
+    }
+}
+
+/// Starts a handshake that trusts no certificate, and looks at how it fails.
+async fn speaks_tls(server: &Server) -> bool {
+    let Ok(name) = ServerName::try_from(server.host.clone()) else { return false };
+    let Ok(stream) = TcpStream::connect((server.host.as_str(), server.port)).await else { return false };
+    let config = ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+
+    let handshake = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
+    handshake.is_err_and(|error| {
+        matches!(
+            tls_error(&error),
+            Some(rustls::Error::InvalidCertificate(_) | rustls::Error::AlertReceived(_))
+        )
+    })
+}
+
+fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
+}
