@@ -58,7 +58,10 @@ impl ApiError {
 
     /// Whether the console could not be reached, or could not reach ZooKeeper.
     pub(crate) fn is_connection_problem(&self) -> bool {
-        matches!(self.code(), None | Some(RefusalCode::NotLive | RefusalCode::Unreachable))
+        matches!(
+            self.code(),
+            None | Some(RefusalCode::NotLive | RefusalCode::Unreachable | RefusalCode::Overloaded)
+        )
     }
 }
 

@@ -38,7 +38,12 @@ pub(super) async fn replace_acls(
                 unchanged.push(change);
                 saved.push(old);
             }
-            Err(Failure::Refused { refusal, .. }) if refusal.code != RefusalCode::Unreachable => {
+            Err(Failure::Refused { refusal, .. })
+                if !matches!(
+                    refusal.code,
+                    RefusalCode::Unreachable | RefusalCode::Overloaded | RefusalCode::ZookeeperLogin
+                ) =>
+            {
                 skipped.push((change.znode.path.clone(), refusal));
             }
             Err(failure) => return Err(failure),
@@ -125,7 +130,8 @@ impl AclChange {
     async fn write(&self, session: &SessionHandle) -> Result<(), Failure> {
         let path = &self.znode.path;
         // ZooKeeper compares only the version of the ACL, which may be the same if the znode was deleted and created again.
-        let stat = session.stat(path).await?.ok_or(Error::NoNode)?;
+        // Unlike `stat`, this also works with ADMIN permission alone.
+        let (_, stat) = session.acl_and_stat(path).await?;
         self.verify(&stat)?;
         match session.set_acl(path, &self.acl, self.version).await {
             Ok(_) => Ok(()),
@@ -137,11 +143,21 @@ impl AclChange {
         }
     }
 
-    /// The version of the ACL shows whether it was replaced. `None` if it has changed again.
+    /// The version of the ACL shows whether it was replaced. `None` if it has changed again or cannot be read.
     async fn was_executed(&self, session: &SessionHandle) -> Result<Option<bool>, Error> {
         let path = &self.znode.path;
-        let stat = session.stat(path).await?.filter(|stat| stat.czxid == self.znode.czxid);
-        let Some(stat) = stat else { return Ok(None) };
+        let stat = match session.acl_and_stat(path).await {
+            Ok((_, stat)) => Some(stat),
+            Err(Error::NoNode) => None,
+            // The console has lost access, by this change or by another. Only older servers still return the stat.
+            Err(Error::NoAuth) => match session.stat(path).await {
+                Err(Error::NoAuth) => None,
+                stat => stat?,
+            },
+            Err(error) => return Err(error),
+        };
+        let Some(stat) = stat.filter(|stat| stat.czxid == self.znode.czxid) else { return Ok(None) };
+
         if stat.aversion == self.version {
             // The request may still be on its way. It fails after the version has changed.
             let write_back = async { session.set_acl(path, &session.acl(path).await?, self.version).await };

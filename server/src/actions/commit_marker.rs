@@ -4,7 +4,7 @@
 //! with the data `void`. If that succeeds, the transaction was not committed and never can be. If the znode exists, its data shows
 //! the outcome. Reading is not enough, because the transaction could still be on its way.
 //!
-//! If the console is not allowed to create markers, it can only check whether the deleted znodes are gone, which is not certain.
+//! If an ACL or a hard quota prevents markers, the console can only check whether the deleted znodes are gone, which is not certain.
 
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::ZnodePath;
@@ -29,15 +29,15 @@ pub(super) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
     hex::encode(&hash.finalize()[..16])
 }
 
-/// Creates the parent of the markers. Returns `false` if the console is not allowed to.
+/// Creates the parent of the markers. Returns `false` if an ACL or a quota prevents that.
 pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error> {
-    if session.stat(&parent()).await?.is_some() {
+    if session.exists(&parent()).await? {
         return Ok(true);
     }
     for path in [parent().parent().unwrap_or_else(ZnodePath::root), parent()] {
         match session.create(&path, b"").await {
             Ok(()) | Err(Error::NodeExists) => {}
-            Err(Error::NoAuth) => return Ok(false),
+            Err(Error::NoAuth | Error::QuotaExceeded) => return Ok(false),
             Err(error) => return Err(error),
         }
     }

@@ -16,7 +16,8 @@ use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::failpoint::reach;
 use super::transaction::{
-    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl, read_znodes,
+    Commit, Failure, Transaction, Verdict, VerifiedZnodes, is_known_by_name, missing_identity,
+    only_deletes_member, pipelined, read_acl, read_znodes,
 };
 use crate::app::{App, MirroredCluster};
 use crate::audit::{AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action, new_action};
@@ -26,7 +27,7 @@ use crate::clock;
 use crate::config::Cluster;
 use crate::mirror::Mirror;
 use crate::telemetry::error_chain;
-use crate::zookeeper::{CommitError, Error, SessionHandle};
+use crate::zookeeper::{CommitError, Error, Reaction, SessionHandle};
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a request waits for an unknown outcome.
@@ -38,8 +39,7 @@ const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to retry an action on a returning item. The plan shows this time.
 const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
 
-const LIKELY_OUTCOME: &str =
-    "the console cannot write below /zooscope/ops, so this outcome is likely, but not certain";
+const LIKELY_OUTCOME: &str = "an ACL or a quota keeps the console from writing below /zooscope/ops, so this outcome is likely, but not certain";
 const UNKNOWABLE_OUTCOME: &str =
     "the connection was lost, and nothing shows whether the action was executed; check the znodes";
 
@@ -51,6 +51,18 @@ pub(super) struct Execution {
     pub(super) entry: AuditEntry,
     /// The znodes that a `restore` creates or changes, as they were before the action that it undoes.
     pub(super) restored: Vec<ZnodeSnapshot>,
+    marker: Marker,
+}
+
+/// Without a commit marker, a lost outcome is decided by the znodes in the audit log, which are those of the first attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Marker {
+    /// The first attempt does without it if it cannot be created.
+    Preferred,
+    /// The first attempt did without it, so there is no second one.
+    Missing,
+    /// Later attempts have other znodes.
+    Required,
 }
 
 impl Execution {
@@ -72,7 +84,7 @@ impl Execution {
             Action::Restore(restore) => context.restorable_snapshots(restore).await?.1,
             _ => Vec::new(),
         };
-        let mut execution = Self { plan, permit, entry, restored };
+        let mut execution = Self { plan, permit, entry, restored, marker: Marker::Preferred };
         execution.update_target();
         Ok(execution)
     }
@@ -168,20 +180,20 @@ impl Execution {
                 app.authorizer.transfer_permit(principal, &self.permit, affected_paths(&self.plan))?;
             let verdict = self.commit(&session, &app.audit).await;
             let Err(Failure::Refused { refusal, .. }) = &verdict else { return verdict };
-            // Without a marker, the outcome is decided by the znodes in the log, which are those of the first attempt.
             if !matches!(refusal.code, RefusalCode::Taken | RefusalCode::Changed)
-                || !matches!(commit_marker::create_parent(&session).await, Ok(true))
+                || self.marker == Marker::Missing
             {
                 return verdict;
             }
+            self.marker = Marker::Required;
             self.plan = wait_until_free(context, &self.plan, revision, deadline).await?;
             self.update_target();
         }
     }
 
     /// Verifies the znodes of the plan, and commits its transaction.
-    async fn commit(&self, session: &SessionHandle, audit: &AuditLog) -> Verdict {
-        let Self { plan, permit, entry, restored } = self;
+    async fn commit(&mut self, session: &SessionHandle, audit: &AuditLog) -> Verdict {
+        let (plan, permit, entry, restored) = (&self.plan, &self.permit, &self.entry, &self.restored);
         if !permit.covers(&entry.cluster, &affected_paths(plan)) {
             tracing::error!(audit_id = entry.audit_id, "the permit does not cover the plan");
             let detail = "the permit is for other paths; nothing was done";
@@ -190,22 +202,40 @@ impl Execution {
         if let Some(changes) = AclChange::all_of(plan) {
             return replace_acls(session, &changes, &entry.audit_id, audit).await;
         }
+
         let znodes = read_znodes(session, plan).await?;
         reach("read").await;
-        let has_marker = commit_marker::create_parent(session).await?;
+        let mut has_marker = commit_marker::create_parent(session).await? || self.marker == Marker::Required;
         reach("prepared").await;
         let mut transaction = Transaction::build(session, plan, entry, restored, &znodes).await?;
         if has_marker {
             transaction.push(commit_marker::create_marker(&entry.audit_id), None);
         } else {
             audit.record_missing_marker(&entry.audit_id).await.map_err(Refusal::from)?;
+            self.marker = Marker::Missing;
         }
         self.save_changed(session, &znodes, audit).await?;
         reach("kept").await;
+
         // Other clients may have changed the znodes in the meantime.
         transaction.verify_again(session, plan).await?;
         reach("read_again").await;
-        match session.commit(&transaction.writes).await {
+        let marker_index = has_marker.then(|| transaction.writes.len() - 1);
+        let mut result = session.commit(&transaction.writes).await;
+
+        // Deletions in the same transaction make no room below a hard quota.
+        if let Err(CommitError::Refused { index, source: Error::QuotaExceeded | Error::NoAuth }) = result
+            && Some(index) == marker_index
+            && self.marker == Marker::Preferred
+        {
+            audit.record_missing_marker(&entry.audit_id).await.map_err(Refusal::from)?;
+            (self.marker, has_marker) = (Marker::Missing, false);
+            transaction.pop();
+            transaction.verify_again(session, plan).await?;
+            result = session.commit(&transaction.writes).await;
+        }
+
+        match result {
             Ok(created) => {
                 reach("committed").await;
                 let (session, audit_id) = (session.clone(), entry.audit_id.clone());
@@ -217,9 +247,7 @@ impl Execution {
                 })
             }
             // The marker exists, so an earlier request with the same key has already reached this point.
-            Err(CommitError::Refused { index, source: Error::NodeExists })
-                if has_marker && index + 1 == transaction.writes.len() =>
-            {
+            Err(CommitError::Refused { index, source: Error::NodeExists }) if Some(index) == marker_index => {
                 Err(Failure::Unknown { has_marker })
             }
             Err(CommitError::Refused { index, source }) => Err(transaction.refusal(plan, index, &source)),
@@ -231,7 +259,7 @@ impl Execution {
         }
     }
 
-    /// Saves the changed znodes for undo, except deleted ephemeral ones.
+    /// Saves the changed znodes for undo, except deleted ephemeral ones and unreadable members of locks.
     async fn save_changed(
         &self,
         session: &SessionHandle,
@@ -244,7 +272,11 @@ impl Execution {
         let mut snapshots = Vec::new();
         for step in &self.plan.steps {
             let (Step::Delete { path, .. } | Step::SetData { path, .. }) = step else { continue };
-            let znode = znodes.get(path).ok_or_else(missing_identity)?;
+            let znode = match znodes.get(path) {
+                Some(znode) => znode,
+                None if only_deletes_member(&self.plan, path) => continue,
+                None => return Err(missing_identity()),
+            };
             if znode.stat.owner().is_none() || !matches!(step, Step::Delete { .. }) {
                 snapshots.push(async move {
                     let acl = read_acl(session, path).await?;
@@ -357,7 +389,7 @@ impl OpenAction {
     }
 
     async fn try_resolve(&self, cluster: &Cluster) -> Result<Verdict, Error> {
-        let session = SessionHandle::open(&cluster.action_access, SESSION_TIMEOUT).await?;
+        let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
         if let Some(changes) = self.plan.as_ref().and_then(AclChange::all_of) {
             return resolve_acls(&session, &changes).await;
         }
@@ -366,13 +398,17 @@ impl OpenAction {
             return Ok(if was_committed { Ok(Commit::default()) } else { Err(Failure::not_committed()) });
         }
         // A transaction deletes all of its znodes or none.
-        let deleted: Vec<_> = self.plan.iter().flat_map(Plan::deleted_znodes).collect();
-        if deleted.is_empty() {
+        let Some(plan) = self.plan.as_ref().filter(|plan| plan.deleted_znodes().next().is_some()) else {
             return Ok(Err(Failure::Undecidable));
-        }
+        };
         session.sync().await?;
-        for ExpectedZnode { path, czxid, .. } in deleted {
-            if session.stat(path).await?.is_some_and(|stat| stat.czxid == *czxid) {
+        for znode @ ExpectedZnode { path, czxid, .. } in plan.deleted_znodes() {
+            let still_exists = match session.stat(path).await {
+                Ok(stat) => stat.is_some_and(|stat| stat.czxid == *czxid || is_known_by_name(plan, znode)),
+                Err(Error::NoAuth) => true,
+                Err(error) => return Err(error),
+            };
+            if still_exists {
                 let detail = format!(
                     "the connection was lost, and `{path}` still exists, so most likely nothing was done"
                 );
@@ -445,11 +481,18 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
     Ok(())
 }
 
-/// Opens a session that has the permissions for actions and is up to date with the leader.
+/// Opens a session with the permissions for actions, on a writable server that is up to date with the leader.
 pub(super) async fn open_session(cluster: &Cluster) -> Result<SessionHandle, Error> {
-    let session = SessionHandle::open(&cluster.action_access, SESSION_TIMEOUT).await?;
-    session.sync().await?;
-    Ok(session)
+    let mut attempts_left = cluster.action_access.connect.servers().len();
+    loop {
+        let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
+        attempts_left -= 1;
+        match session.sync().await {
+            // The server may have just lost its leader. The client picks the next one at random.
+            Err(error) if error.reaction() == Reaction::NewSession && attempts_left > 0 => {}
+            result => return result.map(|()| session),
+        }
+    }
 }
 
 /// Whether an action only deletes dead letters whose items return to their queue. They don't need to be saved.

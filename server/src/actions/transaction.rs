@@ -12,16 +12,13 @@ use zooscope_protocol::{
 use crate::audit::ZnodeSnapshot;
 use crate::secret::sha256_hex;
 use crate::telemetry::error_chain;
-use crate::zookeeper::{Error, Read, ReadResult, SessionHandle, Write};
+use crate::zookeeper::{Error, Reaction, SessionHandle, Write};
 
 /// ZooKeeper's limit of 1 MiB, less the overhead of a request.
 const MAX_REQUEST_BYTES: usize = 1024 * 1024 - 4 * 1024;
 /// The mirror keeps more data of each znode than this, so it always has the complete origin.
 const MAX_ORIGIN_BYTES: usize = 4_000;
-/// The maximum size of a write in addition to its path, data and ACL.
-const WRITE_OVERHEAD_BYTES: usize = 64;
 const MAX_PIPELINED: usize = 16;
-const READ_BATCH_SIZE: usize = 25;
 
 /// How an execution ended.
 pub(super) type Verdict = Result<Commit, Failure>;
@@ -86,16 +83,17 @@ impl From<Refusal> for Failure {
 /// The failure of a request before the transaction was sent.
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
+        if error.reaction() != Reaction::Accept {
+            tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");
+        }
+
         let (code, reason) = match error {
-            Error::NoNode => (RefusalCode::Changed, "the znode no longer exists"),
-            Error::BadVersion => (RefusalCode::Changed, "the znode changed at the last moment"),
-            Error::NoAuth => (RefusalCode::NoAuth, "the ACL does not allow the console to do this"),
-            Error::InvalidAcl => (RefusalCode::BadRequest, "ZooKeeper does not accept this ACL"),
-            Error::ReadOnly => (RefusalCode::Unreachable, "the server has lost its quorum and cannot write"),
-            error => {
-                tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");
-                (RefusalCode::Unreachable, "ZooKeeper does not answer")
+            Error::NoNode => (RefusalCode::Changed, "the znode no longer exists".to_owned()),
+            Error::BadVersion => (RefusalCode::Changed, "the znode changed at the last moment".to_owned()),
+            Error::NoAuth => {
+                (RefusalCode::NoAuth, "the ACL does not allow the console to do this".to_owned())
             }
+            error => (error.refusal_code(), error.to_string()),
         };
         Refusal::new(code, format!("{reason}; nothing was done")).into()
     }
@@ -111,23 +109,70 @@ pub(super) struct VerifiedZnode {
 
 pub(super) type VerifiedZnodes = BTreeMap<ZnodePath, VerifiedZnode>;
 
-/// Reads the planned znodes. Fails if one has changed.
+/// Reads the planned znodes. Fails if one has changed. Lock members that the console may not read are only checked.
 pub(super) async fn read_znodes(session: &SessionHandle, plan: &Plan) -> Result<VerifiedZnodes, Failure> {
-    let mut znodes = BTreeMap::new();
-    for batch in plan.identities.chunks(READ_BATCH_SIZE) {
-        let reads: Vec<Read> = batch.iter().map(|znode| Read::Data(znode.path.clone())).collect();
-        let results = session.read(&reads).await?;
-        for (expected, result) in batch.iter().zip(results) {
-            let (data, stat) = match result {
-                ReadResult::Data(data, stat) => (data, stat),
-                ReadResult::Children(_) => return Err(missing_identity()),
-                ReadResult::Failed(error) => return Err(Failure::from(error).with_path(&expected.path)),
-            };
-            verify_identity(expected, &stat, expected.version)?;
-            znodes.insert(expected.path.clone(), VerifiedZnode { expected: expected.clone(), data, stat });
+    let reads = plan.identities.iter().map(|expected| async move {
+        let path = &expected.path;
+        match session.data(path).await {
+            Ok((data, stat)) => {
+                verify_planned(plan, expected, Some(&stat), expected.version)?;
+                Ok(Some((path.clone(), VerifiedZnode { expected: expected.clone(), data, stat })))
+            }
+            Err(Error::NoAuth) if only_deletes_member(plan, path) => {
+                verify_current(session, plan, expected, expected.version).await.map(|()| None)
+            }
+            Err(error) => Err(Failure::from(error).with_path(path)),
+        }
+    });
+    pipelined(reads.collect()).try_filter_map(|znode| std::future::ready(Ok(znode))).try_collect().await
+}
+
+/// Whether the plan deletes this member of a lock without needing its data. ZooKeeper checks DELETE on the directory, so this works
+/// without any permission on the member.
+pub(super) fn only_deletes_member(plan: &Plan, member: &ZnodePath) -> bool {
+    let is_touched = |step: &Step| matches!(step, Step::Touch { path, .. } if path == member);
+    matches!(plan.action, Action::Release(_) | Action::Evict(_) | Action::Cure(_))
+        && plan.deleted_znodes().any(|znode| znode.path == *member)
+        && !plan.steps.iter().any(is_touched)
+}
+
+/// Whether the plan knows a member only by its name, because the mirror may not read its stat.
+pub(super) fn is_known_by_name(plan: &Plan, znode: &ExpectedZnode) -> bool {
+    znode.czxid == Zxid::default() && only_deletes_member(plan, &znode.path)
+}
+
+async fn verify_current(
+    session: &SessionHandle,
+    plan: &Plan,
+    znode: &ExpectedZnode,
+    version: i32,
+) -> Result<(), Failure> {
+    let failed = |error| Failure::from(error).with_path(&znode.path);
+    match session.stat(&znode.path).await {
+        Ok(stat) => verify_planned(plan, znode, Some(&stat.ok_or_else(|| failed(Error::NoNode))?), version),
+        Err(Error::NoAuth) => verify_planned(plan, znode, None, version),
+        Err(error) => Err(failed(error)),
+    }
+}
+
+/// `stat` is `None` if the znode exists and the console may not read it.
+fn verify_planned(
+    plan: &Plan,
+    znode: &ExpectedZnode,
+    stat: Option<&Stat>,
+    version: i32,
+) -> Result<(), Failure> {
+    match stat {
+        _ if is_known_by_name(plan, znode) => Ok(()),
+        Some(stat) => verify_identity(znode, stat, version),
+        None => {
+            let path = &znode.path;
+            let detail = format!(
+                "the console needs READ permission for `{path}` to check that it has not changed; nothing was done"
+            );
+            Err(Failure::refused(RefusalCode::NoAuth, detail).with_path(path))
         }
     }
-    Ok(znodes)
 }
 
 pub(super) fn verify_identity(znode: &ExpectedZnode, stat: &Stat, version: i32) -> Result<(), Failure> {
@@ -206,7 +251,7 @@ impl Transaction {
                     push(create(path, znode.data.clone(), Some(acl(from)?), CreateMode::Persistent));
                 }
                 Step::CreateDirectory { path, acl_of } => {
-                    let exists = session.stat(path).await?.is_some();
+                    let exists = session.exists(path).await?;
                     if !exists && directories.insert(path) {
                         push(create(path, Vec::new(), Some(acl(acl_of)?), CreateMode::Persistent));
                     }
@@ -253,14 +298,17 @@ impl Transaction {
         self.steps.push(step);
     }
 
+    pub(super) fn pop(&mut self) {
+        self.writes.pop();
+        self.steps.pop();
+    }
+
     pub(super) async fn verify_again(&self, session: &SessionHandle, plan: &Plan) -> Result<(), Failure> {
-        let reads = plan.identities.iter().map(|ExpectedZnode { path, .. }| async move {
-            session.stat(path).await?.ok_or_else(|| Failure::from(Error::NoNode).with_path(path))
+        let checks = plan.identities.iter().map(|znode| {
+            let version = self.touched.get(&znode.path).copied().unwrap_or(znode.version);
+            verify_current(session, plan, znode, version)
         });
-        let stats: Vec<Stat> = pipelined(reads.collect()).try_collect().await?;
-        plan.identities.iter().zip(&stats).try_for_each(|(znode, stat)| {
-            verify_identity(znode, stat, self.touched.get(&znode.path).copied().unwrap_or(znode.version))
-        })
+        pipelined(checks.collect()).try_collect().await
     }
 
     fn step_of<'a>(&self, plan: &'a Plan, write: usize) -> Option<&'a Step> {
@@ -291,7 +339,7 @@ impl Transaction {
     }
 
     fn check_size(&self) -> Result<(), Failure> {
-        let size: usize = self.writes.iter().map(request_bytes).sum();
+        let size: usize = self.writes.iter().map(Write::request_bytes).sum();
         if size <= MAX_REQUEST_BYTES {
             return Ok(());
         }
@@ -300,19 +348,6 @@ impl Transaction {
         );
         Err(Failure::refused(RefusalCode::DataTooLarge, detail))
     }
-}
-
-fn request_bytes(write: &Write) -> usize {
-    WRITE_OVERHEAD_BYTES
-        + match write {
-            Write::Check(path, _) | Write::Delete(path, _) => path.as_str().len(),
-            Write::Data(path, _, data) => path.as_str().len() + data.len(),
-            Write::Create { path, data, acl, .. } => {
-                let entry = |entry: &AclEntry| entry.scheme.len() + entry.id.len() + 12;
-                let acl: usize = acl.iter().flatten().map(entry).sum();
-                path.as_str().len() + data.len() + acl
-            }
-        }
 }
 
 fn create(path: &ZnodePath, data: Vec<u8>, acl: Option<Vec<AclEntry>>, mode: CreateMode) -> Write {
@@ -462,7 +497,7 @@ fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
             "the ZooKeeper servers support no TTL; set `extendedTypesEnabled=true` in their configuration"
                 .to_owned(),
         ),
-        (_, error) => (RefusalCode::NotAllowed, format!("`{path}`: {error}")),
+        (_, error) => (error.refusal_code(), format!("`{path}`: {error}")),
     };
     Refusal::new(code, format!("{reason}; nothing was done"))
 }

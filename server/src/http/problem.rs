@@ -58,10 +58,7 @@ impl From<zookeeper::Error> for Problem {
             ),
             error => {
                 tracing::warn!(error = %error_chain(&error), "cannot read from ZooKeeper");
-                Self::new(
-                    RefusalCode::Unreachable,
-                    "ZooKeeper does not answer; see the status of the cluster",
-                )
+                Self::new(error.refusal_code(), error.to_string())
             }
         }
     }
@@ -114,11 +111,15 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::UseBulk
         | RefusalCode::SameData
         | RefusalCode::BadRecipe
+        | RefusalCode::QuotaExceeded
         | RefusalCode::NoAuth => StatusCode::UNPROCESSABLE_ENTITY,
         RefusalCode::TooMany => StatusCode::TOO_MANY_REQUESTS,
-        RefusalCode::Busy | RefusalCode::NotLive | RefusalCode::Unreachable | RefusalCode::NoAudit => {
-            StatusCode::SERVICE_UNAVAILABLE
-        }
+        RefusalCode::Busy
+        | RefusalCode::Overloaded
+        | RefusalCode::ZookeeperLogin
+        | RefusalCode::NotLive
+        | RefusalCode::Unreachable
+        | RefusalCode::NoAudit => StatusCode::SERVICE_UNAVAILABLE,
         RefusalCode::Internal => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }

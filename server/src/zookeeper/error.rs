@@ -1,6 +1,7 @@
 //! The errors of ZooKeeper and its client, each with a sentence and a reaction. The codes are those of `KeeperException.Code`.
 
 use zookeeper_client as zk;
+use zooscope_protocol::RefusalCode;
 
 /// Why a request failed. The sentences start in lower case and have no full stop.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +26,11 @@ pub enum Error {
     NoWatcher,
     #[error("a hard quota is full; delete znodes, or raise the limit in /zookeeper/quota")]
     QuotaExceeded,
+    /// The request was not sent.
+    #[error(
+        "the request would have {0} bytes, and the console sends at most 512 KiB to servers before ZooKeeper 3.6"
+    )]
+    TooLarge(usize),
     #[error("the request has an invalid argument: {0}")]
     BadArguments(&'static str),
     #[error("the request has an invalid callback")]
@@ -113,6 +119,7 @@ impl Error {
             | Self::EphemeralOnLocalSession
             | Self::NoWatcher
             | Self::QuotaExceeded
+            | Self::TooLarge(_)
             | Self::BadArguments(_)
             | Self::InvalidCallback
             | Self::Api
@@ -149,6 +156,26 @@ impl Error {
             Reaction::NewSession => matches!(self, Self::ReadOnly | Self::Connect(_)),
             // The client fails all pending requests with it, also those that the server has executed.
             Reaction::Reconfigure => false,
+        }
+    }
+
+    /// The code under which the API reports this error.
+    pub fn refusal_code(&self) -> RefusalCode {
+        match self.reaction() {
+            Reaction::Retry => RefusalCode::Overloaded,
+            Reaction::NewSession => RefusalCode::Unreachable,
+            Reaction::Reconfigure => RefusalCode::ZookeeperLogin,
+            Reaction::Accept => match self {
+                Self::NoNode => RefusalCode::NoNode,
+                Self::NodeExists => RefusalCode::Exists,
+                Self::NoAuth => RefusalCode::NoAuth,
+                Self::BadVersion => RefusalCode::Changed,
+                Self::InvalidAcl => RefusalCode::BadRequest,
+                Self::NotEmpty => RefusalCode::NotEmpty,
+                Self::QuotaExceeded => RefusalCode::QuotaExceeded,
+                Self::TooLarge(_) => RefusalCode::DataTooLarge,
+                _ => RefusalCode::NotAllowed,
+            },
         }
     }
 

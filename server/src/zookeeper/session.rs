@@ -19,6 +19,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a writable session retries one throttled request.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
+/// Before 3.6, a server accepts requests that then exceed the same limit on their way to its peers and its log (ZOOKEEPER-3496).
+const MAX_OLD_REQUEST_BYTES: usize = 512 * 1024;
+/// The maximum size of a write in addition to its path, data and ACL.
+const WRITE_OVERHEAD_BYTES: usize = 64;
 
 /// The bits of ZooKeeper's permissions.
 const PERMISSIONS: [(zk::Permission, u32); 5] = [
@@ -40,7 +44,7 @@ static CONSOLE_ACL: [zk::Acl; 2] = [
 pub struct SessionHandle {
     client: zk::Client,
     purpose: Purpose,
-    authenticated: bool,
+    options: Arc<ConnectOptions>,
     // After the client, because it forwards the request that closes the session.
     pub(super) relay: Arc<Relay>,
 }
@@ -127,6 +131,19 @@ pub enum CommitError {
     Failed(#[source] Error),
 }
 
+impl Write {
+    /// An upper bound of its size in a request.
+    pub fn request_bytes(&self) -> usize {
+        match self {
+            Self::Check(path, _) | Self::Delete(path, _) => request_bytes(path, &[], &[]),
+            Self::Data(path, _, data) => request_bytes(path, data, &[]),
+            Self::Create { path, data, acl, .. } => {
+                request_bytes(path, data, acl.as_deref().unwrap_or_default())
+            }
+        }
+    }
+}
+
 impl SessionHandle {
     /// Opens a session for reading, also on a read-only server. Each server is tried once, within about `session_timeout`.
     ///
@@ -169,10 +186,9 @@ impl SessionHandle {
         let servers: Vec<_> = relay.addresses.iter().map(ToString::to_string).collect();
         let client = connector.connect(&format!("{}{chroot}", servers.join(","))).await;
 
-        let authenticated = options.credentials.is_some();
         let failures = relay.state.describe_failures();
         let client = client.map_err(|error| match Error::from(error) {
-            Error::AuthFailed if !authenticated => Error::LoginRequired,
+            Error::AuthFailed if options.credentials.is_none() => Error::LoginRequired,
             error if error.reaction() == Reaction::NewSession => {
                 failures.clone().map_or(error, Error::Connect)
             }
@@ -181,7 +197,7 @@ impl SessionHandle {
         if let Some(error) = failures {
             tracing::warn!(error, "connected to ZooKeeper, but another of its servers cannot be used");
         }
-        Ok(Self { client, purpose, authenticated, relay: Arc::new(relay) })
+        Ok(Self { client, purpose, options: Arc::new(options.clone()), relay: Arc::new(relay) })
     }
 
     pub fn id(&self) -> SessionId {
@@ -271,6 +287,7 @@ impl SessionHandle {
 
     /// Replaces the ACL if it has this version, and returns the new stat.
     pub async fn set_acl(&self, path: &ZnodePath, acl: &[AclEntry], acl_version: i32) -> Result<Stat, Error> {
+        self.check_size(request_bytes(path, &[], acl)).await?;
         let acl: Vec<zk::Acl> = acl.iter().map(from_acl_entry).collect();
         Ok(to_stat(&self.request(|| self.client.set_acl(path.as_str(), &acl, Some(acl_version))).await?))
     }
@@ -282,6 +299,7 @@ impl SessionHandle {
 
     /// Replaces the data if it has this version, and returns the new stat.
     pub async fn set_data(&self, path: &ZnodePath, data: &[u8], version: i32) -> Result<Stat, Error> {
+        self.check_size(request_bytes(path, data, &[])).await?;
         Ok(to_stat(&self.request(|| self.client.set_data(path.as_str(), data, Some(version))).await?))
     }
 
@@ -297,6 +315,8 @@ impl SessionHandle {
 
     /// Executes all writes or none. Returns the paths of the created znodes.
     pub async fn commit(&self, writes: &[Write]) -> Result<Vec<ZnodePath>, CommitError> {
+        self.check_size(writes.iter().map(Write::request_bytes).sum()).await.map_err(CommitError::Failed)?;
+
         let transaction = || async {
             match self.multi_writer(writes)?.commit().await {
                 Ok(results) => Ok(Ok(results)),
@@ -333,6 +353,26 @@ impl SessionHandle {
         Ok(writer)
     }
 
+    /// Fails if the request is too large for a server before 3.6, unless the server proves to be newer.
+    async fn check_size(&self, bytes: usize) -> Result<(), Error> {
+        if bytes <= MAX_OLD_REQUEST_BYTES {
+            return Ok(());
+        }
+
+        // `srvr` has the version, but not over TLS. An old server closes the connection after `multiRead`, so use another session.
+        let probe = Self::open_writable(&self.options, self.timeout()).await?;
+        let multi_read = || async {
+            let mut reader = probe.client.new_multi_reader();
+            reader.add_get_data("/")?;
+            reader.commit().await
+        };
+        match probe.request(multi_read).await {
+            Ok(_) => Ok(()),
+            Err(Error::Unsupported) => Err(Error::TooLarge(bytes)),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Sends a request. Retrying is safe for writes too, because the server drops a throttled request before it executes it.
     async fn request<T, F>(&self, send: impl Fn() -> F) -> Result<T, Error>
     where
@@ -351,7 +391,7 @@ impl SessionHandle {
 
     /// Without credentials, the console cannot be distinguished from other clients.
     fn console_acl(&self) -> zk::Acls<'static> {
-        if self.authenticated { zk::Acls::new(&CONSOLE_ACL) } else { zk::Acls::anyone_all() }
+        if self.options.credentials.is_some() { zk::Acls::new(&CONSOLE_ACL) } else { zk::Acls::anyone_all() }
     }
 }
 
@@ -379,6 +419,11 @@ impl Watch {
 
 async fn with_timeout<T>(request: impl Future<Output = Result<T, zk::Error>>) -> Result<T, Error> {
     Ok(timeout(REQUEST_TIMEOUT, request).await.map_err(|_| Error::NoAnswer)??)
+}
+
+fn request_bytes(path: &ZnodePath, data: &[u8], acl: &[AclEntry]) -> usize {
+    let acl_bytes: usize = acl.iter().map(|entry| entry.scheme.len() + entry.id.len() + 12).sum();
+    WRITE_OVERHEAD_BYTES + path.as_str().len() + data.len() + acl_bytes
 }
 
 fn create_options(mode: CreateMode, acls: zk::Acls<'_>) -> zk::CreateOptions<'_> {

@@ -127,6 +127,12 @@ pub enum RefusalCode {
     SameData,
     /// Nothing was recorded at this time.
     BeforeHistory,
+    /// ZooKeeper throttles requests. Try again in a moment.
+    Overloaded,
+    /// A hard quota of ZooKeeper is full.
+    QuotaExceeded,
+    /// ZooKeeper requires credentials, or has refused those of the console.
+    ZookeeperLogin,
 }
 
 impl Refusal {

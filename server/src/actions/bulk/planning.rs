@@ -25,8 +25,8 @@ use crate::auth::{Permission, Visibility, permission};
 use crate::secret::sha256_hex;
 
 const MAX_REFUSED_LISTED: usize = 1_000;
-/// ZooKeeper's limit of 1 MiB for a transaction, less the overhead of the writes.
-const MAX_BATCH_BYTES: usize = 800 * 1024;
+/// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
+const MAX_BATCH_BYTES: usize = 480 * 1024;
 
 /// The input from which a job and its plan are made.
 struct JobDraft {
