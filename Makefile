@@ -6,7 +6,9 @@ export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 
-.PHONY: demo test check site dist test-dist soak bench sbom
+.PHONY: demo check site dist soak bench sbom
+.PHONY: test test-browser test-ecosystem test-servers test-campaigns test-packages test-dist test-all
+.NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
 demo:
@@ -15,20 +17,35 @@ demo:
 	cargo build --locked --bin zooscope
 	PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
 
-# Unit tests, integration tests with a real ZooKeeper, and browser tests in Chromium.
-# The tests wait for a third of their time or more, so three of them share two cores.
-test: export RUST_TEST_THREADS ?= $(shell expr $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) \* 3 / 2)
+# The tiers of tests, see tests/README.md. The tests wait for a third of their time or more, so three share two cores.
+CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
+TEST := RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(shell expr $(CORES) \* 3 / 2)) cargo test --locked --no-fail-fast
+
+# Unit tests, and integration tests with ZooKeeper and kazoo. Needs no root.
 test:
 	.ci/install test
+	cargo build --locked --bin zooscope
+	$(TEST) --workspace
+
+test-browser:
+	.ci/install browser
 	cargo bundle
 	cargo build --locked --bin zooscope
-	ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) PYTHONPATH=$(PEERS) cargo test --locked --workspace --no-fail-fast
+	$(TEST) --test browser
 
-# Formatting and lints, for the site also with the WebAssembly target.
+test-ecosystem test-servers test-campaigns test-packages: test-%:
+	.ci/install $*
+	cargo build --locked --bin zooscope
+	$(TEST) --test $*
+
+test-all: test test-servers test-ecosystem test-campaigns test-browser test-packages
+
+# Formatting and lints, for the site also with the WebAssembly target. `--all-targets` omits the other tiers of tests.
 check:
 	.ci/install site
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
+	cargo clippy --locked --workspace --test '*' -- --deny warnings
 	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown -- --deny warnings
 
 # Builds only the site, into target/site.
@@ -46,31 +63,34 @@ dist:
 	cargo build --locked --release --bin zooscope --target $(STATIC)
 	server/packaging/build $(CARGO_TARGET_DIR)/$(STATIC)/release/zooscope $(CARGO_TARGET_DIR)/dist
 
-# `make test` packs the debug build, to save time. This runs the same tests on the real packages.
+# `make test-packages` packs the debug build, to save time. This runs the same tests on the real packages.
 test-dist: dist
-	.ci/install test
-	ZOOSCOPE_DIST=$(CARGO_TARGET_DIR)/dist cargo test --locked --test integration -- packages:: --nocapture
+	.ci/install packages
+	ZOOSCOPE_DIST=$(CARGO_TARGET_DIR)/dist cargo test --locked --test packages -- --nocapture
 
 # Longer runs of the randomised tests. The crash tests need a debug build, because release builds contain no failpoints.
+SOAK := ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo test --locked
 soak:
-	.ci/install test
+	.ci/install campaigns servers ecosystem
 	PROPTEST_CASES=2000 cargo test --locked --test it
 	cargo build --locked --release --bin zooscope
-	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_KILLS=20 ZOOSCOPE_RACES=1000 ZOOSCOPE_SUBTREE=100000 \
-		ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 ZOOSCOPE_API_EXAMPLES=100 \
-		ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) PYTHONPATH=$(PEERS) \
-		cargo test --locked --test integration -- churn killed_server race:: large_subtree history_campaigns openapi --nocapture --test-threads=1
+	ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_RACES=1000 ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 \
+		ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 \
+		$(SOAK) --test campaigns -- churn:: race:: history:: --nocapture --test-threads=1
+	ZOOSCOPE_KILLS=20 ZOOSCOPE_SUBTREE=100000 \
+		$(SOAK) --test integration -- killed_server large_subtree --nocapture --test-threads=1
+	ZOOSCOPE_API_EXAMPLES=100 $(SOAK) --test ecosystem -- openapi --nocapture
+	ZOOSCOPE_ENSEMBLE_SECONDS=3600 $(SOAK) --test servers -- campaign:: --nocapture --test-threads=2
 	cargo build --locked --bin zooscope
-	ZOOSCOPE_CRASHES=500 ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) PYTHONPATH=$(PEERS) \
-		cargo test --locked --test integration -- crashes --nocapture
+	ZOOSCOPE_CRASHES=500 cargo test --locked --test campaigns -- crashes --nocapture
 
 # Benchmarks, see tests/bench/README.md. BENCH=scan runs one of them, BENCH=--write updates the table there.
+# Fails if a row misses its target.
 bench:
-	.ci/install test
+	.ci/install browser
 	cargo bundle --release
 	cargo build --locked --release --bin zooscope
-	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope ZOOSCOPE_PEERS_PYTHONPATH=$(PEERS) \
-		cargo bench --locked --bench scale -- $(BENCH)
+	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo bench --locked --bench scale -- $(BENCH)
 
 # Software bills of materials (CycloneDX 1.5): target/sbom/server.json and site.json.
 SBOM := $(CARGO_TARGET_DIR)/tools/bin/cargo-cyclonedx cyclonedx --format json --spec-version 1.5 --override-filename part.sbom

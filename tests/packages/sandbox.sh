@@ -3,7 +3,7 @@ set -euo pipefail
 [ $$ = 1 ] || exec unshare --net --mount --pid --fork --kill-child --mount-proc bash "$0"
 
 repository=$(realpath "$(dirname "$0")/../..")
-export PATH=$PATH:/usr/sbin:$repository/target/peers/bin no_proxy='*' NO_PROXY='*'
+export PATH=$PATH:/usr/sbin:$repository/target/peers/bin:$repository/target/peers/debian/usr/bin no_proxy='*' NO_PROXY='*'
 for folder in /run /var/lib/containers /var/lib/cni /etc/cni; do
   mkdir -p $folder
   mount -t tmpfs tmpfs $folder
