@@ -53,5 +53,11 @@ fn main() -> ExitCode {
         eprintln!("the table was not written: {error}");
         return ExitCode::FAILURE;
     }
+
+    let missed: Vec<&str> = rows.iter().filter_map(table::Row::missed).collect();
+    if !missed.is_empty() {
+        eprintln!("these rows missed their targets: {}", missed.join("; "));
+        return ExitCode::FAILURE;
+    }
     ExitCode::SUCCESS
 }

@@ -35,6 +35,11 @@ impl Row {
         Self { reference, ratio, ..self }
     }
 
+    /// The row's name, if it missed its target.
+    pub(crate) fn missed(&self) -> Option<&str> {
+        (!self.met).then_some(&self.name)
+    }
+
     fn cells(&self) -> [String; 6] {
         let ratio = self.ratio.map_or_else(String::new, |ratio| match ratio {
             ..10.0 => format!("{ratio:.2}"),
