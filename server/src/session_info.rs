@@ -256,8 +256,7 @@ impl SessionPoller {
             _ => return,
         };
 
-        let timeout_ms = i64::try_from(session.timeout().as_millis()).unwrap_or(i64::MAX);
-        let own = OwnSession { id: session.id(), timeout_ms, server: session.server() };
+        let own = OwnSession::of(&session);
         self.ensemble.update_members(config.as_deref(), &own).await;
         self.own = Some(own);
     }
@@ -274,7 +273,9 @@ impl SessionPoller {
         let now = ClockReading::now();
         self.watches_at = Some(now.instant);
         let filter = WatchFilter { chroot: self.chroot.clone(), locks };
-        let found = self.ensemble.watches(&self.answers, &filter, self.own.as_ref()).await;
+        // The mirror may have opened a new session since the last query for sessions.
+        let own = self.mirror.session().as_ref().map(OwnSession::of);
+        let found = self.ensemble.watches(&self.answers, &filter, own.as_ref()).await;
 
         let reported = Arc::new(found.reported);
         let watches_of = |lock: ZnodePath| {

@@ -15,7 +15,7 @@ use super::responses::{
 };
 use crate::config::Cluster;
 use crate::metrics::Metrics;
-use crate::zookeeper::Server;
+use crate::zookeeper::{Server, SessionHandle};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an unavailable AdminServer is not tried again if four-letter words can be used.
@@ -83,6 +83,13 @@ pub(super) struct ServerWatches {
     pub(super) stayed: Vec<SessionId>,
     /// The sessions that connected in the meantime.
     pub(super) arrived: Vec<SessionId>,
+}
+
+impl OwnSession {
+    pub(super) fn of(session: &SessionHandle) -> Self {
+        let timeout_ms = i64::try_from(session.timeout().as_millis()).unwrap_or(i64::MAX);
+        Self { id: session.id(), timeout_ms, server: session.server() }
+    }
 }
 
 impl ServerAnswer {
