@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::actions::Actions;
 use crate::app::App;
@@ -12,8 +12,13 @@ use crate::config::Config;
 use crate::config::policy::check_clusters;
 use crate::telemetry::error_chain;
 
-pub async fn reload_on_sighup(app: App, actions: Arc<Actions>) {
-    let mut hangups = match signal(SignalKind::hangup()) {
+/// Handles the signal from this call on, not only when the future is polled. An unhandled `SIGHUP` ends the process.
+pub fn reload_on_sighup(app: App, actions: Arc<Actions>) -> impl Future<Output = ()> {
+    reload_on(signal(SignalKind::hangup()), app, actions)
+}
+
+async fn reload_on(hangups: std::io::Result<Signal>, app: App, actions: Arc<Actions>) {
+    let mut hangups = match hangups {
         Ok(hangups) => hangups,
         Err(error) => {
             tracing::warn!(%error, "cannot handle SIGHUP, so the configuration is never reloaded");
