@@ -28,6 +28,7 @@ pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
 use crate::auth::Principal;
 use crate::clock;
 use crate::config;
+use crate::retention::RetentionClock;
 use crate::storage::FileError;
 use crate::telemetry::error_chain;
 use entry::{entry_from_row, new_event};
@@ -330,9 +331,10 @@ impl AuditLog {
     }
 
     /// Archives old entries immediately and then once a day, until the server stops.
-    pub async fn archive_daily(self, stop: CancellationToken) {
+    pub async fn archive_daily(self, retention: Arc<RetentionClock>, stop: CancellationToken) {
         loop {
-            let oldest = clock::ago(DAY * self.config.keep_days);
+            let keep_ms = (DAY * self.config.keep_days).as_millis() as i64;
+            let oldest = Timestamp(retention.now().0 - keep_ms);
             match self.run_blocking(move |store| archive::archive(store, oldest)).await {
                 Ok(Some(path)) => tracing::info!(path = %path.display(), "archived old audit entries"),
                 Ok(None) => {}

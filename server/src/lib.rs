@@ -16,6 +16,7 @@ pub mod quota;
 pub mod recipes;
 pub mod recorder;
 pub mod reload;
+pub mod retention;
 pub mod secret;
 pub mod session_info;
 pub mod storage;
@@ -47,6 +48,7 @@ use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
 use crate::recorder::{Monitor, Recorder};
+use crate::retention::RetentionClock;
 use crate::session_info::{Demand, SessionPoller};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -168,6 +170,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
     let stop = CancellationToken::new();
     let tasks = TaskTracker::new();
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
+    let retention = Arc::new(RetentionClock::open(&config.data_dir));
     let authorizer = Arc::new(authorizer(&config)?);
     let cookies =
         Cookies::open(config.listen.uses_https(), config.listen.base_path.clone(), &config.data_dir);
@@ -192,11 +195,18 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         recipes.add_mirror(mirror.clone());
         mirrors.insert(cluster.name.clone(), mirror.clone());
         let demand = Demand::default();
-        let recorder = Recorder::start(&config, &mirror, &demand, &tasks, &stop);
+        let recorder = Recorder::start(&config, &mirror, &demand, &retention, &tasks, &stop);
         let (poller, session_reports) = SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics);
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
         tasks.spawn(mirror::follow(cluster.clone(), writer, session_reports, stop.clone()));
-        let monitor = Monitor::open(&config, &cluster.name, mirror.clone(), demand.clone(), alerts.clone())?;
+        let monitor = Monitor::open(
+            &config,
+            &cluster.name,
+            mirror.clone(),
+            demand.clone(),
+            alerts.clone(),
+            retention.clone(),
+        )?;
         let monitor = Arc::new(monitor);
         tasks.spawn(monitor.clone().run(stop.clone()));
         clusters.push(MirroredCluster::new(cluster.clone(), mirror, demand, recorder, monitor));
@@ -216,7 +226,8 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         stop: stop.clone(),
     });
     actions::resolve_open_actions(&app).await?;
-    tasks.spawn(app.audit.clone().archive_daily(stop.clone()));
+    tasks.spawn(app.audit.clone().archive_daily(retention.clone(), stop.clone()));
+    tasks.spawn(retention.save_periodically(stop.clone()));
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
     tasks.spawn(app.clone().drop_unused_revisions());
     Ok((app.clone(), Arc::new(Actions::new(app, mirrors))))

@@ -29,11 +29,12 @@ use zooscope_model::Revision;
 use zooscope_protocol::history::{RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, RefusalCode, Timestamp, ZnodePath};
 
-use self::periods::{Periods, RecordedFile, folder_bytes, remove_files};
+use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
 use self::writer::RecordingThread;
-use crate::clock::{self, ClockReading};
+use crate::clock;
 use crate::config::{self, Config};
 use crate::mirror::Mirror;
+use crate::retention::RetentionClock;
 use crate::session_info::Demand;
 use crate::telemetry;
 
@@ -52,8 +53,8 @@ const MAX_READERS: usize = 2;
 pub struct Recorder {
     folder: PathBuf,
     limits: config::History,
-    started: ClockReading,
-    periods: Mutex<Periods>,
+    retention: Arc<RetentionClock>,
+    periods: Arc<Mutex<Periods>>,
     readers: Arc<Semaphore>,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
@@ -65,6 +66,7 @@ impl Recorder {
         config: &Config,
         mirror: &Mirror,
         session_info: &Demand,
+        retention: &Arc<RetentionClock>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Arc<Self> {
@@ -76,10 +78,10 @@ impl Recorder {
             Periods::default()
         };
         let recorder = Arc::new(Self {
-            periods: Mutex::new(periods),
+            periods: Arc::new(Mutex::new(periods)),
             folder,
             limits: config.history,
-            started: ClockReading::now(),
+            retention: retention.clone(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             cache: Mutex::default(),
         });
@@ -113,12 +115,26 @@ impl Recorder {
 
     /// The revision at a time. It has the thresholds of the newest one.
     pub async fn revision_at(&self, at: Timestamp, newest: &Revision) -> Result<Arc<Revision>, Refusal> {
+        // Each attempt that fails leaves one file less.
+        loop {
+            if let Some(revision) = self.read_revision(at, newest).await? {
+                return Ok(revision);
+            }
+        }
+    }
+
+    /// `None` if the file of this time turns out to be damaged.
+    async fn read_revision(
+        &self,
+        at: Timestamp,
+        newest: &Revision,
+    ) -> Result<Option<Arc<Revision>>, Refusal> {
         const MAX_CACHED: usize = 4;
         let file = self.file_at(at).await?;
         if let Some(cached) = self.cache.lock().iter().find(|revision| revision.at == at) {
-            return Ok(cached.clone());
+            return Ok(Some(cached.clone()));
         }
-        let gap = self.gaps(at, Timestamp(at.0 + 1)).pop();
+        let gap = self.gap_at(at);
         // Don't cache a moment that a later file may still cover.
         let is_final = gap.as_ref().map_or(file.until >= at, |gap| gap.until.is_some());
         let info = ClusterInfo {
@@ -131,17 +147,18 @@ impl Recorder {
             ..newest.info.clone()
         };
         let thresholds = *newest.thresholds;
-        let revision = self.read(move || {
-            let moment = reader::read_moment(&file.path, at)?;
-            Ok(Arc::new(Revision::recorded(info, at, moment).with_thresholds(thresholds)))
+        let revision = self.read(move |periods| {
+            let moment = unless_damaged(periods, &file, reader::read_moment(&file.path, at))?;
+            Ok(moment
+                .map(|moment| Arc::new(Revision::recorded(info, at, moment).with_thresholds(thresholds))))
         });
-        let revision = revision.await?;
+        let Some(revision) = revision.await? else { return Ok(None) };
         if is_final {
             let mut cache = self.cache.lock();
             cache.truncate(MAX_CACHED - 1);
             cache.push_front(revision.clone());
         }
-        Ok(revision)
+        Ok(Some(revision))
     }
 
     /// The time of the nearest change of a lock. Hidden znodes are skipped.
@@ -152,7 +169,7 @@ impl Recorder {
         lock: Option<ZnodePath>,
         is_visible: impl Fn(&ZnodePath) -> bool + Send + 'static,
     ) -> Result<Option<Timestamp>, Refusal> {
-        let mut files = self.periods.lock().files.clone();
+        let mut files = self.periods.lock().readable_files(clock::now());
         match direction {
             Direction::Next => files.retain(|file| file.until > from),
             Direction::Previous => {
@@ -160,9 +177,10 @@ impl Recorder {
                 files.reverse();
             }
         }
-        self.read(move || {
+        self.read(move |periods| {
             for file in &files {
-                let change = reader::nearest_change(&file.path, from, direction, lock.as_ref(), &is_visible)?;
+                let change = reader::nearest_change(&file.path, from, direction, lock.as_ref(), &is_visible);
+                let change = unless_damaged(periods, file, change)?.flatten();
                 if change.is_some() {
                     return Ok(change);
                 }
@@ -183,16 +201,16 @@ impl Recorder {
         const MAX_CONTENDERS: usize = 100_000;
         // Right after the start there is no file yet.
         self.wait_until_written(Timestamp::default()).await;
-        let files = self.periods.lock().files.clone();
-        let gaps = self.gaps(from, to);
-        let records = self.read(move || {
-            let mut records = LockRecords::new(lock.clone(), from, to, gaps);
+        let files = self.periods.lock().readable_files(clock::now());
+        let records = self.read(move |periods| {
+            let mut records = LockRecords::new(lock.clone(), from, to);
             let mut until = from;
             for file in files.iter().filter(|file| file.until >= from) {
                 if file.since >= to && !records.has_open() {
                     break;
                 }
-                let (contenders, moment) = reader::read_lock(&file.path, &lock, (from, to))?;
+                let read = reader::read_lock(&file.path, &lock, (from, to));
+                let Some((contenders, moment)) = unless_damaged(periods, file, read)? else { continue };
                 records.add(contenders, moment, until);
                 if records.contender_count() > MAX_CONTENDERS {
                     return Ok(None);
@@ -202,7 +220,10 @@ impl Recorder {
             Ok(Some(records))
         });
         let too_many = "too many clients in this time range; choose a shorter one";
-        records.await?.ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))
+        let mut records = records.await?.ok_or_else(|| Refusal::new(RefusalCode::BadRequest, too_many))?;
+        // Reading may have found a damaged file.
+        records.gaps = self.gaps(from, to);
+        Ok(records)
     }
 
     /// Waits a few seconds for the writer, which commits once a second. Returns whether it has reached this time.
@@ -232,8 +253,9 @@ impl Recorder {
         }
         let periods = self.periods.lock();
         periods.file_at(at).cloned().ok_or_else(|| {
-            let detail = match periods.files.first() {
-                Some(first) => format!("nothing was recorded before {:#}", first.since),
+            let detail = match periods.files.iter().map(|file| file.since).min() {
+                Some(since) if since <= at => "the recording of this time is damaged".to_owned(),
+                Some(since) => format!("nothing was recorded before {since:#}"),
                 None if self.limits.keep_days == 0 => {
                     "nothing is recorded, because `history.keep_days` is 0 in the configuration".to_owned()
                 }
@@ -244,10 +266,12 @@ impl Recorder {
     }
 
     /// Deletes old files. Returns whether the disk has room for new ones.
-    fn make_room(&self, now: Timestamp) -> bool {
-        // A clock that jumps forward must not delete the recording.
-        let now = now.min(self.started.expected_time());
-        self.periods.lock().make_room(&self.folder, self.limits, now)
+    fn make_room(&self) -> bool {
+        self.periods.lock().make_room(&self.folder, self.limits, self.retention.now())
+    }
+
+    pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
+        self.periods.lock().gaps().into_iter().rfind(|gap| gap.contains(at))
     }
 
     /// The times without a recording in a range, the oldest first.
@@ -259,7 +283,7 @@ impl Recorder {
 
     async fn read<T: Send + 'static>(
         &self,
-        query: impl FnOnce() -> rusqlite::Result<T> + Send + 'static,
+        query: impl FnOnce(&Mutex<Periods>) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, Refusal> {
         let failed = |error: &dyn std::error::Error| {
             tracing::error!(error = %telemetry::error_chain(error), "cannot read the recording");
@@ -267,11 +291,27 @@ impl Recorder {
             Refusal::new(RefusalCode::Internal, detail)
         };
         let permit = self.readers.clone().acquire_owned().await.map_err(|error| failed(&error))?;
+        let periods = self.periods.clone();
         let result = tokio::task::spawn_blocking(move || {
             // The query continues after its caller is cancelled, so it owns the permit.
             let _permit = permit;
-            query()
+            query(&periods)
         });
         result.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
     }
+}
+
+/// Sets a file aside if a read has found it damaged. The result is then `None`.
+fn unless_damaged<T>(
+    periods: &Mutex<Periods>,
+    file: &RecordedFile,
+    read: rusqlite::Result<T>,
+) -> rusqlite::Result<Option<T>> {
+    let Err(error) = &read else { return read.map(Some) };
+    let mut periods = periods.lock();
+    if is_damage(error) {
+        periods.set_aside(&file.path, error);
+    }
+    // Another reader may have renamed the file.
+    if periods.is_readable(&file.path) { read.map(Some) } else { Ok(None) }
 }

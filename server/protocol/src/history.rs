@@ -30,6 +30,12 @@ pub struct RecordingGap {
     pub cause: String,
 }
 
+impl RecordingGap {
+    pub fn contains(&self, at: Timestamp) -> bool {
+        self.since <= at && self.until.is_none_or(|until| at < until)
+    }
+}
+
 /// Answer to `GET /clusters/C/history/step?at=&to=next&path=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

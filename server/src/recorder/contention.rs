@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use zooscope_model::{Revision, views};
-use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow};
+use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow, RecordingGap};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 use super::summary::KEEP_MS;
@@ -117,16 +117,22 @@ fn longest(waits: Vec<Wait>) -> Vec<Wait> {
     locks.into_iter().flat_map(limit_sessions).collect()
 }
 
-/// Adds waits to the columns that contain a time.
-pub(super) fn save(transaction: &Transaction<'_>, waits: &[Wait], at: Timestamp) -> rusqlite::Result<()> {
+/// Adds waits to the columns that contain a time. Old columns expire by `retention_time`.
+pub(super) fn save(
+    transaction: &Transaction<'_>,
+    waits: &[Wait],
+    at: Timestamp,
+    retention_time: Timestamp,
+) -> rusqlite::Result<()> {
     for (width, keep) in COLUMNS {
         let start = at.0 - at.0.rem_euclid(width);
-        let newest = "SELECT max(start) FROM wait WHERE width = ?";
-        let newest: Option<i64> = transaction.query_row(newest, [width], |row| row.get(0))?;
+        // Later columns are from a clock that was ahead.
+        let newest = "SELECT max(start) FROM wait WHERE width = ? AND start <= ?";
+        let newest: Option<i64> = transaction.query_row(newest, [width, start], |row| row.get(0))?;
         if let Some(ended) = newest.filter(|newest| *newest < start) {
             trim_column(transaction, width, ended)?;
             let old = "DELETE FROM wait WHERE width = ? AND start < ?";
-            if transaction.execute(old, [width, at.0 - keep])? > 0 && width == HOUR_MS {
+            if transaction.execute(old, [width, retention_time.0 - keep])? > 0 && width == HOUR_MS {
                 transaction.execute("DELETE FROM place WHERE id NOT IN (SELECT place FROM wait)", [])?;
             }
         }
@@ -232,8 +238,16 @@ pub(super) fn contention_map(
         total,
         rows: rows.collect(),
         left_out,
-        gaps: Vec::new(),
+        gaps: Vec::from_iter(lost_period(connection, Timestamp(from))?),
     })
+}
+
+/// The time after `from` whose waits were in a damaged file.
+fn lost_period(connection: &Connection, from: Timestamp) -> rusqlite::Result<Option<RecordingGap>> {
+    let until: Option<i64> = connection.query_row("SELECT max(at) FROM damage", [], |row| row.get(0))?;
+    let until = until.map(Timestamp).filter(|until| *until > from);
+    let cause = "The file with the contention map was damaged.".to_owned();
+    Ok(until.is_some().then_some(RecordingGap { since: from, until, cause }))
 }
 
 fn lock_path(connection: &Connection, place: i64) -> rusqlite::Result<Option<ZnodePath>> {
@@ -305,7 +319,7 @@ mod tests {
         let waits = [wait("/a", 1, 10), wait("/a", 2, 20), wait("/b", 1, 5), wait("/c", 3, 1)];
         for minute in [0, 1, 70] {
             let at = Timestamp(START + minute * MINUTE_MS + 30_000);
-            assert!(database.write(|transaction| save(transaction, &waits, at)));
+            assert!(database.write(|transaction| save(transaction, &waits, at, at)));
         }
         let all = map(&database, 1, ContentionBy::Lock, "");
         assert_eq!((all.column_ms, all.total.len(), &all.total[..3]), (60_000, 60, &[36, 36, 0][..]));
@@ -330,7 +344,7 @@ mod tests {
             let locks = (0..60).map(|lock| wait(&format!("/l/{chunk}-{lock}"), 1, 1));
             let waits: Vec<Wait> = sessions.chain(locks).collect();
             let at = Timestamp(START + chunk * 10_000);
-            assert!(database.write(|transaction| save(transaction, &longest(waits), at)));
+            assert!(database.write(|transaction| save(transaction, &longest(waits.clone()), at, at)));
         }
         let count = |connection: &Connection| {
             let sql = "SELECT count(*), count(DISTINCT place), sum(blocked_ms) FROM wait WHERE width = 60000 AND start = ?";
@@ -339,9 +353,25 @@ mod tests {
         let before: (i64, i64, i64) = database.read(count).unwrap();
         assert_eq!(before, (252, 241, 360));
         let next = Timestamp(START + MINUTE_MS);
-        assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 1)], next)));
+        assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 1)], next, next)));
         let after: (i64, i64, i64) = database.read(count).unwrap();
         assert_eq!(after, (105, 100, 219), "100 locks; one has five sessions and a row for the others");
+    }
+
+    #[test]
+    fn columns_expire_by_the_retention_clock() {
+        let (_folder, database) = database();
+        let save_at = |at: i64, retention_time: i64| {
+            let (at, retention_time) = (Timestamp(START + at), Timestamp(START + retention_time));
+            assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 7)], at, retention_time)));
+        };
+        save_at(0, 0);
+
+        save_at(30 * KEEP_MS, MINUTE_MS);
+        assert_eq!(rows(&map(&database, 1, ContentionBy::Lock, "")), [("/a", 7)]);
+
+        save_at(2 * KEEP_MS, 2 * KEEP_MS);
+        assert_eq!(rows(&map(&database, 1, ContentionBy::Lock, "")), []);
     }
 
     #[test]

@@ -14,6 +14,9 @@ use crate::clock::ClockReading;
 
 /// How long a finding must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
+/// The findings that need two reports of the servers' watches, and how long these take.
+const WATCH_CODES: [&str; 5] = ["never_wakes", "predecessor_gone", "watches_later", "holder_waits", "herd"];
+const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
 const MAX_OPEN: usize = 1_000;
 const MAX_KEPT: usize = 5_000;
 const MAX_SESSIONS: usize = 100;
@@ -86,6 +89,20 @@ impl Incidents {
         incidents
     }
 
+    /// Continues after a time without live data, which counts neither towards opening an incident nor towards closing it.
+    pub(super) fn resume(&mut self, now: ClockReading) {
+        self.candidates.clear();
+        for ((code, _), open) in &mut self.open {
+            let reported = ClockReading { instant: now.instant + WATCH_REPORTS_DURATION, time: now.time };
+            open.gone_since = if WATCH_CODES.contains(&code.as_str()) {
+                Some(reported)
+            } else {
+                // After a restart, findings about queues still need their time.
+                open.gone_since.filter(|since| since.instant > now.instant)
+            };
+        }
+    }
+
     /// Opens, changes and closes incidents. The findings are sorted, the worst first. `sessions` returns those that a finding affects.
     pub(super) fn update(
         &mut self,
@@ -154,7 +171,6 @@ impl Incidents {
         self.records.insert(id, Arc::new(record));
         self.open.insert(key(finding), OpenIncident { id, gone_since: None });
         self.unsaved.insert(id);
-        self.remove_old(now);
     }
 
     fn close_old(&mut self, present: &HashSet<FindingKey>, now: ClockReading) {
@@ -173,10 +189,12 @@ impl Incidents {
     }
 
     /// The newest incident always stays, so that no number is used twice.
-    fn remove_old(&mut self, now: Timestamp) {
+    pub(super) fn remove_old(&mut self, now: Timestamp) {
+        let newest = self.records.keys().next_back().copied();
         let mut surplus = self.records.len().saturating_sub(MAX_KEPT);
         self.records.retain(|id, record| {
-            let is_old = record.until.is_some_and(|until| surplus > 0 || until.0 < now.0 - KEEP_MS);
+            let is_old = Some(*id) != newest
+                && record.until.is_some_and(|until| surplus > 0 || until.0 < now.0 - KEEP_MS);
             if is_old {
                 surplus = surplus.saturating_sub(1);
                 self.unsaved.insert(*id);
@@ -232,6 +250,11 @@ impl Incidents {
     pub(super) fn take_unsaved(&mut self) -> Vec<(u64, Option<Arc<IncidentRecord>>)> {
         let unsaved = std::mem::take(&mut self.unsaved);
         unsaved.into_iter().map(|id| (id, self.records.get(&id).cloned())).collect()
+    }
+
+    /// Marks all incidents as unsaved after their file was replaced.
+    pub(super) fn save_all_again(&mut self) {
+        self.unsaved.extend(self.records.keys());
     }
 
     /// Marks incidents as unsaved after a failed write.
@@ -342,6 +365,27 @@ mod tests {
     }
 
     #[test]
+    fn outage_neither_opens_nor_closes_an_incident() {
+        let mut run = Simulation::new();
+        let outage = |run: &mut Simulation| {
+            run.second += 100;
+            run.incidents.resume(run.now());
+        };
+        run.run(2, &[lock(Severity::Warn)]);
+        outage(&mut run);
+        assert_eq!(run.run(11, &[lock(Severity::Warn)]), ["112+Warn"]);
+        run.run(2, &[]);
+        outage(&mut run);
+        assert_eq!(run.run(11, &[]), ["225-Warn"]);
+
+        let never_wakes = [Finding { code: "never_wakes".to_owned(), ..lock(Severity::Critical) }];
+        assert_eq!(run.run(11, &never_wakes).len(), 1);
+        outage(&mut run);
+        assert_eq!(run.run(25, &[]), [""; 0], "the servers have not reported their watches again");
+        assert_eq!(run.run(60, &never_wakes), [""; 0]);
+    }
+
+    #[test]
     fn muted_incident_causes_no_alert() {
         let mut run = Simulation::new();
         let warning = [lock(Severity::Warn)];
@@ -386,6 +430,8 @@ mod tests {
         run.second += u64::try_from(KEEP_MS / 1_000).unwrap() + 100;
         run.incidents.take_unsaved();
         run.run(11, &[lock(Severity::Warn)]);
+        assert_eq!(run.incidents.records().len(), 2, "the wall clock removes nothing");
+        run.incidents.remove_old(run.now().time);
         assert_eq!(run.incidents.records().len(), 1);
         let changes = run.incidents.take_unsaved();
         let changes: Vec<_> = changes.iter().map(|(id, record)| (*id, record.is_some())).collect();

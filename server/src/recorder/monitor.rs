@@ -9,7 +9,7 @@ use rusqlite::Transaction;
 use tokio_util::sync::CancellationToken;
 use zooscope_model::{Revision, views};
 use zooscope_protocol::history::ContentionMap;
-use zooscope_protocol::{Finding, FindingSubject, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterStatus, Finding, FindingSubject, SessionId, Timestamp, ZnodePath};
 
 use super::contention::{self, BlockedTime, ContentionQuery, contention_map};
 use super::incidents::{self, IncidentRecord, Incidents};
@@ -19,6 +19,7 @@ use crate::auth::Visibility;
 use crate::clock::{self, ClockReading};
 use crate::config::Config;
 use crate::mirror::Mirror;
+use crate::retention::RetentionClock;
 use crate::session_info::Demand;
 use crate::telemetry::error_chain;
 
@@ -35,6 +36,7 @@ pub struct Monitor {
     mirror: Mirror,
     session_info: Demand,
     alerts: Arc<Alerts>,
+    retention: Arc<RetentionClock>,
     /// Whether the console can show earlier moments.
     has_history: bool,
     /// Redacts findings before they are saved.
@@ -46,6 +48,8 @@ pub struct Monitor {
 
 #[derive(Debug, Default)]
 struct Sampling {
+    /// Since when the mirror was live at the last sample. It changes with each outage, however short.
+    live_since: Option<Timestamp>,
     blocked: BlockedTime,
     saved_at: Option<Instant>,
     session_info_at: Option<Instant>,
@@ -58,6 +62,7 @@ impl Monitor {
         mirror: Mirror,
         session_info: Demand,
         alerts: Arc<Alerts>,
+        retention: Arc<RetentionClock>,
     ) -> rusqlite::Result<Self> {
         let database = SummaryDatabase::open(&config.data_dir, cluster)?;
         let queue_threshold = Duration::from_secs(config.thresholds.queue);
@@ -71,6 +76,7 @@ impl Monitor {
             mirror,
             session_info,
             alerts,
+            retention,
             has_history: config.history.keep_days > 0,
             masks: Visibility::masking(config.audit.masks.clone()),
             database,
@@ -93,16 +99,24 @@ impl Monitor {
     fn observe(&self) {
         let (revision, now) = (self.mirror.current(), ClockReading::now());
         let mut sampling = self.sampling.lock();
-        if !revision.info.status.allows_actions() {
-            sampling.blocked.pause();
+        if revision.info.status != ClusterStatus::Live {
             return;
         }
+        if sampling.live_since.replace(revision.info.since) != Some(revision.info.since) {
+            sampling.blocked.pause();
+            sampling.session_info_at = None;
+            self.incidents.lock().resume(now);
+        }
+
         sampling.blocked.sample(&revision, now.instant);
         if is_due(&mut sampling.saved_at, SAVE_INTERVAL, now.instant) {
             let waits = sampling.blocked.take(&revision);
+            let retention_time = self.retention.now();
             if !waits.is_empty() {
-                self.database.write(|transaction| contention::save(transaction, &waits, now.time));
+                self.database
+                    .write(|transaction| contention::save(transaction, &waits, now.time, retention_time));
             }
+            self.incidents.lock().remove_old(retention_time);
         }
         self.update_incidents(&revision, now);
         let locks: Vec<ZnodePath> =
@@ -120,6 +134,9 @@ impl Monitor {
         let mut incidents = self.incidents.lock();
         incidents.update(findings, sessions, now);
         let due = if self.alerts.has_receivers() { incidents.take_due_alerts(now.time) } else { Vec::new() };
+        if self.database.take_replaced() {
+            incidents.save_all_again();
+        }
         let changes = incidents.take_unsaved();
         drop(incidents);
         for (record, announced) in due {
@@ -156,7 +173,7 @@ impl Monitor {
         query: &ContentionQuery,
         is_visible: impl Fn(&ZnodePath) -> bool,
     ) -> rusqlite::Result<ContentionMap> {
-        self.database.read(|connection| contention_map(connection, query, clock::now(), is_visible))
+        self.database.read(|connection| contention_map(connection, query, clock::now(), &is_visible))
     }
 }
 

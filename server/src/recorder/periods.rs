@@ -18,6 +18,8 @@ const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
 /// The extension of files that cannot be read.
 const DAMAGED_EXTENSION: &str = "damaged";
 
+pub(super) const DAMAGED_CAUSE: &str = "A file of the recording is missing or damaged.";
+
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Debug, Default)]
@@ -40,6 +42,8 @@ pub(super) struct RecordedFile {
     pub(super) cause: Option<String>,
     /// The gaps within its period.
     pub(super) gaps: Vec<RecordingGap>,
+    /// Whether it was set aside. Its whole period is then a gap.
+    pub(super) is_damaged: bool,
 }
 
 impl Periods {
@@ -66,26 +70,61 @@ impl Periods {
         file_path(folder, last + 1)
     }
 
-    /// The file that covers a time, or the last one before it. If the clock was set back, the newer one counts.
+    /// Renames a damaged file, and turns its period into a gap.
+    pub(super) fn set_aside(&mut self, path: &Path, error: &rusqlite::Error) {
+        let Some(file) = self.files.iter_mut().find(|file| file.path == path && !file.is_damaged) else {
+            return;
+        };
+        tracing::error!(path = %path.display(), %error, "a file of the recording is damaged; it was renamed");
+        file.is_damaged = true;
+        std::fs::rename(path, path.with_extension(DAMAGED_EXTENSION)).ok();
+    }
+
+    pub(super) fn is_readable(&self, path: &Path) -> bool {
+        self.files.iter().any(|file| file.path == path && !file.is_damaged)
+    }
+
+    /// The intact files that begin by a time. Those from a clock that was ahead begin after the present.
+    pub(super) fn readable_files(&self, now: Timestamp) -> Vec<RecordedFile> {
+        self.files.iter().filter(|file| !file.is_damaged && file.since <= now).cloned().collect()
+    }
+
+    /// The intact file that covers a time, or the last one before it. If the clock was set back, the newer one counts.
     pub(super) fn file_at(&self, at: Timestamp) -> Option<&RecordedFile> {
-        self.files.iter().rev().find(|file| file.since <= at)
+        let earlier = self.files.iter().filter(|file| !file.is_damaged && file.since <= at);
+        earlier.max_by_key(|file| file.until.min(at))
     }
 
     /// The times without a recording, the oldest first.
     pub(super) fn gaps(&self) -> Vec<RecordingGap> {
-        const UNKNOWN: &str = "A file of the recording is missing or damaged.";
-        let between = self.files.array_windows().filter_map(|[before, after]| {
-            let is_next = number(&after.path) <= number(&before.path) + 1;
-            (before.until != after.since).then(|| RecordingGap {
-                since: before.until.min(after.since),
-                until: Some(after.since),
-                cause: after.cause.clone().filter(|_| is_next).unwrap_or_else(|| UNKNOWN.to_owned()),
-            })
+        let between = (1..self.files.len()).filter_map(|index| self.gap_before(index));
+        let within = self.files.iter().flat_map(|file| {
+            if !file.is_damaged {
+                return file.gaps.clone();
+            }
+            vec![RecordingGap { since: file.since, until: Some(file.until), cause: DAMAGED_CAUSE.to_owned() }]
         });
-        let within = self.files.iter().flat_map(|file| file.gaps.iter().cloned());
         let mut gaps: Vec<RecordingGap> = between.chain(within).chain(self.open_gap.clone()).collect();
         gaps.sort_by_key(|gap| gap.since);
         gaps
+    }
+
+    /// The gap between a file and the one before it. After a jump of the clock, other files may cover a part of that time.
+    fn gap_before(&self, index: usize) -> Option<RecordingGap> {
+        let (earlier, later) = self.files.split_at(index);
+        let (before, after) = (earlier.last()?, later.first()?);
+        if before.until == after.since {
+            return None;
+        }
+
+        let start = before.until.min(after.since);
+        let until =
+            later.iter().filter(|file| file.until >= start).map(|file| file.since.max(start)).min()?;
+        let since = earlier.iter().filter(|file| file.since <= until).map(|file| file.until.min(until)).max();
+
+        let is_next = number(&after.path) <= number(&before.path) + 1;
+        let cause = after.cause.clone().filter(|_| is_next).unwrap_or_else(|| DAMAGED_CAUSE.to_owned());
+        Some(RecordingGap { since: since.map_or(start, |since| since.max(start)), until: Some(until), cause })
     }
 
     /// The files that cannot be read, the oldest first.
@@ -112,12 +151,11 @@ impl Periods {
                 remove_file(&path);
                 continue;
             }
-            match self.files.as_slice() {
-                [first, _, ..] if !has_room || first.until < oldest => {
-                    remove_file(&first.path);
-                    self.files.remove(0);
-                }
-                _ => return free_bytes(folder) >= MIN_FREE_BYTES,
+            // A file from a wrong clock may stay for long, and must not keep those after it.
+            let closed = self.files.split_last().map_or(&[][..], |(_, closed)| closed);
+            match closed.iter().position(|file| !has_room || file.until < oldest) {
+                Some(index) => remove_file(&self.files.remove(index).path),
+                None => return free_bytes(folder) >= MIN_FREE_BYTES,
             }
         }
     }
@@ -149,14 +187,22 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
     let gaps = gaps.collect::<rusqlite::Result<_>>()?;
     file.query_row("SELECT since, until, cause FROM period", [], |row| {
         let (since, until, cause) = (time(row, 0)?, time(row, 1)?, row.get(2)?);
-        Ok(Some(RecordedFile { path: path.to_owned(), since, until, cause, gaps }))
+        Ok(Some(RecordedFile { path: path.to_owned(), since, until, cause, gaps, is_damaged: false }))
     })
 }
 
 /// Other errors may be temporary, for example while the disk is full.
 pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
-        || *error == rusqlite::Error::QueryReturnedNoRows
+        // The tables are strict, so a value of the wrong type is damage too.
+        || matches!(
+            error,
+            rusqlite::Error::QueryReturnedNoRows
+                | rusqlite::Error::InvalidColumnType(..)
+                | rusqlite::Error::FromSqlConversionFailure(..)
+                | rusqlite::Error::IntegralValueOutOfRange(..)
+                | rusqlite::Error::Utf8Error(..)
+        )
 }
 
 /// The numbers of all files, also of those that cannot be read.

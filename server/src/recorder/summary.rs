@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior};
 
 use super::periods::is_damage;
+use crate::clock;
 use crate::storage::{create_private_folder, private_file};
 use crate::telemetry::error_chain;
 
@@ -18,6 +19,7 @@ const FILE: &str = "summary.db";
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
+/// `damage` has the time at which this file replaced a damaged one.
 const SCHEMA: &str = "
 CREATE TABLE IF NOT EXISTS place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
 CREATE TABLE IF NOT EXISTS wait (
@@ -25,6 +27,7 @@ CREATE TABLE IF NOT EXISTS wait (
     blocked_ms INTEGER NOT NULL, PRIMARY KEY (width, start, place, session)
 ) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS incident (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
+CREATE TABLE IF NOT EXISTS damage (at INTEGER NOT NULL) STRICT;
 ";
 
 #[derive(Debug)]
@@ -33,46 +36,59 @@ pub(super) struct SummaryDatabase {
     connection: Mutex<Connection>,
     /// Whether the last write failed. Only the first failure is logged.
     is_failing: AtomicBool,
+    was_replaced: AtomicBool,
 }
 
 impl SummaryDatabase {
     /// Moves a damaged database away. If the disk cannot be used, the data is kept in memory until the console stops.
     pub(super) fn open(data_dir: &Path, cluster: &str) -> rusqlite::Result<Self> {
         let path = data_dir.join("history").join(cluster).join(FILE);
-        let opened = open_file(&path).or_else(|error| {
-            if !is_damage(&error) {
-                return Err(error);
-            }
-            tracing::error!(path = %path.display(), "the file is damaged; it was renamed, and a new one is used");
-            move_away(&path);
-            open_file(&path)
-        });
+        let opened = open_file(&path)
+            .or_else(|error| if is_damage(&error) { replace_file(&path) } else { Err(error) });
         let connection = opened.or_else(|error| {
             let error = error_chain(&error);
             tracing::error!(path = %path.display(), error, "cannot save contention and incidents");
-            let connection = Connection::open_in_memory()?;
-            connection.execute_batch(SCHEMA)?;
-            Ok::<_, rusqlite::Error>(connection)
+            open_in_memory()
         })?;
-        Ok(Self { path, connection: Mutex::new(connection), is_failing: AtomicBool::new(false) })
+        Ok(Self {
+            path,
+            connection: Mutex::new(connection),
+            is_failing: AtomicBool::new(false),
+            was_replaced: AtomicBool::new(false),
+        })
     }
 
-    pub(super) fn read<T>(
-        &self,
-        query: impl FnOnce(&Connection) -> rusqlite::Result<T>,
-    ) -> rusqlite::Result<T> {
-        query(&self.connection.lock())
+    pub(super) fn read<T>(&self, query: impl Fn(&Connection) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
+        self.run(|connection| query(connection))
+    }
+
+    /// Whether a damaged file was replaced since the last call.
+    pub(super) fn take_replaced(&self) -> bool {
+        self.was_replaced.swap(false, Ordering::Relaxed)
+    }
+
+    /// If the work finds a bad page, it is repeated with a new file.
+    fn run<T>(&self, work: impl Fn(&mut Connection) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
+        let mut connection = self.connection.lock();
+        match work(&mut connection) {
+            Err(error) if is_damage(&error) => {
+                // Close the old file first, because SQLite then deletes the journal of that name.
+                *connection = open_in_memory()?;
+                self.was_replaced.store(true, Ordering::Relaxed);
+                *connection = replace_file(&self.path)?;
+                work(&mut connection)
+            }
+            result => result,
+        }
     }
 
     /// Returns whether everything was written. Otherwise nothing was.
-    pub(super) fn write(&self, change: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
-        let write = || {
-            let mut connection = self.connection.lock();
+    pub(super) fn write(&self, change: impl Fn(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
+        let result = self.run(|connection| {
             let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             change(&transaction)?;
             transaction.commit()
-        };
-        let result = write();
+        });
         let was_failing = self.is_failing.swap(result.is_err(), Ordering::Relaxed);
         match &result {
             Err(error) if !was_failing => {
@@ -103,12 +119,24 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
-fn move_away(path: &Path) {
+/// Renames a damaged file, and opens a new one.
+fn replace_file(path: &Path) -> rusqlite::Result<Connection> {
+    tracing::error!(path = %path.display(), "the file is damaged; it was renamed, and a new one is used");
     std::fs::rename(path, path.with_extension("db.damaged")).ok();
     // SQLite would apply an old journal to the new file.
     for extension in ["db-wal", "db-shm"] {
         std::fs::remove_file(path.with_extension(extension)).ok();
     }
+
+    let connection = open_file(path)?;
+    connection.execute("INSERT INTO damage (at) VALUES (?)", [clock::now().0])?;
+    Ok(connection)
+}
+
+fn open_in_memory() -> rusqlite::Result<Connection> {
+    let connection = Connection::open_in_memory()?;
+    connection.execute_batch(SCHEMA)?;
+    Ok(connection)
 }
 
 #[cfg(test)]

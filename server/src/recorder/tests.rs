@@ -105,7 +105,7 @@ fn timeline_continues_in_the_next_file() {
     next.commit(Timestamp(4_000)).unwrap();
 
     let (lock, range) = (path("/l"), (Timestamp(0), Timestamp(9_000)));
-    let mut records = LockRecords::new(lock.clone(), range.0, range.1, Vec::new());
+    let mut records = LockRecords::new(lock.clone(), range.0, range.1);
     for (file, until) in files.iter().zip([0, 2_500]) {
         let (contenders, moment) = read_lock(file, &lock, range).unwrap();
         records.add(contenders, moment, Timestamp(until));
@@ -140,15 +140,19 @@ fn damaged_files_are_deleted_to_make_room() {
     assert_eq!(exist(), [false, true], "the newest one stays");
 }
 
-#[test]
-fn gaps_lie_between_files_that_do_not_continue_each_other() {
-    let file = |since: i64, until: i64, cause: Option<&str>| RecordedFile {
+fn file(since: i64, until: i64, cause: Option<&str>) -> RecordedFile {
+    RecordedFile {
         path: "000001.db".into(),
         since: Timestamp(since),
         until: Timestamp(until),
         cause: cause.map(str::to_owned),
         gaps: Vec::new(),
-    };
+        is_damaged: false,
+    }
+}
+
+#[test]
+fn gaps_lie_between_files_that_do_not_continue_each_other() {
     let files = vec![
         file(100, 200, None),
         file(200, 300, None),
@@ -161,4 +165,36 @@ fn gaps_lie_between_files_that_do_not_continue_each_other() {
     assert_eq!(gaps, [(300, 400, "restarted"), (450, 450, "clock set back")]);
     let since = |at: i64| periods.file_at(Timestamp(at)).map(|file| file.since.0);
     assert_eq!([99, 100, 350, 449, 470].map(since), [None, Some(100), Some(200), Some(400), Some(450)]);
+}
+
+#[test]
+fn wrong_clock_hides_no_recorded_time() {
+    for wrong in [(9_000, 9_025), (10, 35)] {
+        let files = vec![file(100, 200, None), file(wrong.0, wrong.1, None), file(300, 400, None)];
+        let periods = Periods { files, ..Periods::default() };
+
+        let gaps = periods.gaps().into_iter().map(|gap| (gap.since.0, gap.until.unwrap().0));
+        assert_eq!(
+            gaps.filter(|(since, until)| since < until).collect::<Vec<_>>(),
+            [(200, 300)],
+            "{wrong:?}"
+        );
+        let since = |at: i64| periods.file_at(Timestamp(at)).map(|file| file.since.0);
+        assert_eq!([150, 250, 350].map(since), [Some(100), Some(100), Some(300)], "{wrong:?}");
+    }
+}
+
+#[test]
+fn file_from_the_future_does_not_keep_older_ones() {
+    const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+    let folder = tempfile::tempdir().unwrap();
+    let days = [400, 1, 9, 10];
+    let files = (1..).zip(days).map(|(number, day)| RecordedFile {
+        path: folder.path().join(format!("{number:06}.db")),
+        ..file(day * DAY_MS, day * DAY_MS + 1, None)
+    });
+    let mut periods = Periods { files: files.collect(), ..Periods::default() };
+
+    periods.make_room(folder.path(), History { keep_days: 2, max_mib: 1 }, Timestamp(10 * DAY_MS));
+    assert_eq!(periods.files.iter().map(|file| file.since.0 / DAY_MS).collect::<Vec<_>>(), [400, 9, 10]);
 }

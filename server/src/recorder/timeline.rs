@@ -14,14 +14,21 @@ pub struct LockRecords {
     lock: ZnodePath,
     from: Timestamp,
     to: Timestamp,
-    gaps: Vec<RecordingGap>,
+    pub(super) gaps: Vec<RecordingGap>,
     moment: RecordedMoment,
     contenders: BTreeMap<(ZnodePath, Zxid), ZnodeRecord>,
 }
 
 impl LockRecords {
-    pub(super) fn new(lock: ZnodePath, from: Timestamp, to: Timestamp, gaps: Vec<RecordingGap>) -> Self {
-        Self { lock, from, to, gaps, moment: RecordedMoment::default(), contenders: BTreeMap::new() }
+    pub(super) fn new(lock: ZnodePath, from: Timestamp, to: Timestamp) -> Self {
+        Self {
+            lock,
+            from,
+            to,
+            gaps: Vec::new(),
+            moment: RecordedMoment::default(),
+            contenders: BTreeMap::new(),
+        }
     }
 
     pub(super) fn contender_count(&self) -> usize {

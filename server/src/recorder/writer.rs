@@ -18,7 +18,7 @@ use zooscope_protocol::{
 
 use super::Recorder;
 use super::file::{Error, RecordingFile, ZnodeRow};
-use super::periods::{RecordedFile, remove_file};
+use super::periods::{DAMAGED_CAUSE, RecordedFile, remove_file};
 use crate::clock::{self, ClockReading};
 use crate::mirror::Mirror;
 use crate::session_info::Demand;
@@ -92,7 +92,7 @@ impl RecordingThread {
     ) -> Self {
         let cause = "The console was not running.".to_owned();
         let mut periods = recorder.periods.lock();
-        let last = periods.files.last().map(|file| file.until);
+        let last = periods.file_at(clock::now()).map(|file| file.until);
         periods.open_gap = last.map(|since| RecordingGap { since, until: None, cause: cause.clone() });
         drop(periods);
         Self {
@@ -136,7 +136,8 @@ impl RecordingThread {
     fn receive(&mut self, revision: Arc<Revision>) {
         // Revision numbers have no gaps unless the channel was full.
         let missed = revision.id.0.saturating_sub(self.newest.id.0 + 1);
-        self.seen_until = self.seen_until.max(revision.at);
+        // The clock may have been set back since the revision was made.
+        self.seen_until = self.seen_until.max(revision.at.min(clock::now()));
         self.newest = revision;
         if let Err(error) = self.record(missed) {
             self.fail(&error);
@@ -198,6 +199,7 @@ impl RecordingThread {
     fn tick(&mut self) {
         self.ticks += 1;
         self.check_clock();
+        self.check_damage();
         let is_live = self.newest.info.status == ClusterStatus::Live;
         if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
             // The recording stores the addresses of clients.
@@ -220,7 +222,7 @@ impl RecordingThread {
         if self.newest.info.status != ClusterStatus::Live {
             return Ok(recording.file.commit(recording.until)?);
         }
-        if self.ticks.is_multiple_of(TICKS_PER_MINUTE) && !self.recorder.make_room(self.seen_until) {
+        if self.ticks.is_multiple_of(TICKS_PER_MINUTE) && !self.recorder.make_room() {
             return Err(Error::DiskFull);
         }
         if self.ticks.is_multiple_of(TICKS_PER_QUEUE_SAMPLE) {
@@ -245,7 +247,7 @@ impl RecordingThread {
     fn begin_file(&mut self) -> Result<(), Error> {
         let folder = &self.recorder.folder;
         create_private_folder(folder)?;
-        if !self.recorder.make_room(self.seen_until) {
+        if !self.recorder.make_room() {
             return Err(Error::DiskFull);
         }
         let path = self.recorder.periods.lock().next_path(folder);
@@ -287,7 +289,14 @@ impl RecordingThread {
         let mut periods = self.recorder.periods.lock();
         periods.open_gap = None;
         let (path, cause) = (path.to_owned(), self.cause.take());
-        periods.files.push(RecordedFile { path, since, until: since, cause, gaps: Vec::new() });
+        periods.files.push(RecordedFile {
+            path,
+            since,
+            until: since,
+            cause,
+            gaps: Vec::new(),
+            is_damaged: false,
+        });
         Ok(())
     }
 
@@ -304,6 +313,18 @@ impl RecordingThread {
         self.recording = None;
         self.cause = Some(cause);
         self.next_attempt = Instant::now() + RETRY_INTERVAL;
+    }
+
+    /// Begins a new file if a reader has set the current one aside.
+    fn check_damage(&mut self) {
+        let mut periods = self.recorder.periods.lock();
+        if periods.files.last().is_some_and(|file| file.is_damaged)
+            && let Some(recording) = self.recording.take()
+        {
+            let cause = DAMAGED_CAUSE.to_owned();
+            self.cause = Some(cause.clone());
+            periods.open_gap.get_or_insert(RecordingGap { since: recording.until, until: None, cause });
+        }
     }
 
     /// Begins a new file if the clock was set: the times in one file never decrease.

@@ -1,0 +1,110 @@
+//! The time by which saved data expires.
+//!
+//! It follows the wall clock, but never jumps, not even over a restart. So a wrong clock deletes nothing at once.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+use zooscope_protocol::Timestamp;
+
+use crate::clock::{self, ClockReading};
+use crate::storage::write_atomic;
+use crate::telemetry::error_chain;
+
+const FILE: &str = "retention-clock";
+const SAVE_INTERVAL: Duration = Duration::from_secs(600);
+/// The greatest speed as a multiple of real time. Above 1, so that it catches up after the console was stopped.
+const MAX_SPEED: i64 = 2;
+
+#[derive(Debug)]
+pub struct RetentionClock {
+    path: PathBuf,
+    last: Mutex<ClockReading>,
+}
+
+impl RetentionClock {
+    /// Continues at the time that is saved in the data folder. Only a folder without one trusts the wall clock.
+    pub fn open(data_dir: &Path) -> Self {
+        let path = data_dir.join(FILE);
+        let saved = std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
+        let time = saved.unwrap_or_else(clock::now);
+
+        let clock = Self { path, last: Mutex::new(ClockReading { instant: Instant::now(), time }) };
+        if saved.is_none() {
+            clock.save();
+        }
+        clock
+    }
+
+    /// Never later than the wall clock.
+    pub fn now(&self) -> Timestamp {
+        let now = ClockReading::now();
+        self.advance(now).min(now.time)
+    }
+
+    /// Moves towards the wall clock.
+    fn advance(&self, now: ClockReading) -> Timestamp {
+        let mut last = self.last.lock();
+        let elapsed_ms = now.instant.saturating_duration_since(last.instant).as_millis() as i64;
+        let max_step = elapsed_ms * MAX_SPEED;
+        let step = now.time.0.saturating_sub(last.time.0).clamp(-max_step, max_step);
+        *last = ClockReading { instant: now.instant, time: Timestamp(last.time.0 + step) };
+        last.time
+    }
+
+    /// Also saves when the server stops.
+    pub async fn save_periodically(self: Arc<Self>, stop: CancellationToken) {
+        while !stop.is_cancelled() {
+            stop.run_until_cancelled(tokio::time::sleep(SAVE_INTERVAL)).await;
+            let clock = self.clone();
+            if let Err(error) = tokio::task::spawn_blocking(move || clock.save()).await {
+                tracing::warn!(%error, "cannot save the retention clock");
+            }
+        }
+    }
+
+    fn save(&self) {
+        let time = self.advance(ClockReading::now());
+        if let Err(error) = write_atomic(&self.path, format!("{time}\n").as_bytes()) {
+            tracing::warn!(error = %error_chain(&error), "cannot save the retention clock");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1_000;
+
+    #[test]
+    fn clock_follows_jumps_slowly() {
+        let instant = Instant::now();
+        let last = Mutex::new(ClockReading { instant, time: Timestamp(0) });
+        let clock = RetentionClock { path: PathBuf::new(), last };
+        let advance = |seconds: u64, wall_ms: i64| {
+            let instant = instant + Duration::from_secs(seconds);
+            clock.advance(ClockReading { instant, time: Timestamp(wall_ms) }).0
+        };
+
+        assert_eq!(advance(10, 10_000), 10_000);
+        assert_eq!(advance(20, YEAR_MS), 30_000);
+        assert_eq!(advance(30, -YEAR_MS), 10_000);
+        assert_eq!(advance(60, 60_000), 60_000, "it catches up with a right clock");
+    }
+
+    #[test]
+    fn restart_continues_at_the_saved_time() {
+        let folder = tempfile::tempdir().unwrap();
+        drop(RetentionClock::open(folder.path()));
+        assert!(folder.path().join(FILE).exists(), "a crash must not lose the first reading");
+
+        let year_ago = Timestamp(clock::now().0 - YEAR_MS);
+        std::fs::write(folder.path().join(FILE), year_ago.to_string()).unwrap();
+        let now = RetentionClock::open(folder.path()).now();
+        assert!(now >= year_ago && year_ago.millis_until(now) < 3_600_000, "{now}");
+    }
+}
