@@ -7,10 +7,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_model::{Record, Revision};
 use zooscope_protocol::api::JournalPage;
-use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod};
+use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod, RecordingGap};
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
-    AclEntry, Event, EventKind, Node, Refusal, RefusalCode, Role, Stat, Timestamp, View, ZnodePath,
+    AclEntry, ClusterStatus, Event, EventKind, Node, Refusal, RefusalCode, Role, Stat, Timestamp, View,
+    ZnodePath,
 };
 
 use crate::audit::AuditLog;
@@ -188,6 +189,16 @@ impl VisibleCluster {
         Ok(VisibleRevisions::default().get(revision, &self.visibility))
     }
 
+    /// The status of the mirror, and since when it has it.
+    pub fn status(&self) -> (ClusterStatus, Timestamp) {
+        let info = &self.cluster.mirror.current().info;
+        (info.status, info.since)
+    }
+
+    pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
+        self.cluster.recorder.gap_at(at)
+    }
+
     pub fn recorded_period(&self) -> RecordedPeriod {
         self.cluster.recorder.period()
     }
@@ -284,8 +295,9 @@ impl VisibleCluster {
 
     /// How long clients were blocked, without hidden locks. Blocks.
     pub fn contention(&self, query: &ContentionQuery) -> rusqlite::Result<ContentionMap> {
-        let map = self.cluster.monitor.contention(query, |path| self.visibility.can_see(path))?;
-        Ok(ContentionMap { gaps: self.cluster.recorder.gaps(map.from, map.to), ..map })
+        let mut map = self.cluster.monitor.contention(query, |path| self.visibility.can_see(path))?;
+        map.gaps.extend(self.cluster.recorder.gaps(map.from, map.to));
+        Ok(map)
     }
 
     /// The incidents, the newest first.

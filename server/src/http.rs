@@ -9,6 +9,7 @@ mod clusters;
 mod download;
 mod export;
 mod extractors;
+mod freshness;
 mod health;
 mod history;
 mod incidents;
@@ -147,6 +148,7 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, REQUEST_TIMEOUT))
         .fallback(unknown_route)
         .method_not_allowed_fallback(method_not_allowed)
+        .layer(from_fn_with_state(app.clone(), freshness::add_headers))
         // Without authentication, even the existence of routes is not revealed.
         .layer(require_principal());
     let open = Router::new()

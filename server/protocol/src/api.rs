@@ -12,12 +12,42 @@ use crate::session::Session;
 use crate::view::SessionDetail;
 use crate::znode::ChildSort;
 use crate::{
-    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, Declaration, Event, Lock, Plan, Queue, RefusalCode,
-    RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
+    AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock, Plan, Queue,
+    RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 /// The header of every request that changes something, with the value `1`. Pages of other sites cannot set it.
 pub const CSRF_HEADER: &str = "x-zooscope";
+
+/// The header with [`Freshness::status`], in every response about a cluster.
+pub const STATUS_HEADER: &str = "x-zooscope-status";
+/// The header with [`Freshness::age_ms`]. It is missing if the age is unknown.
+pub const AGE_HEADER: &str = "x-zooscope-age-ms";
+
+/// Whether the data of a response is live, and how old it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Freshness {
+    pub status: DataStatus,
+    /// An upper bound. `None` without data, and on a read-only server, which does not know how far it is behind.
+    pub age_ms: Option<u64>,
+}
+
+/// The source of a response: `past`, or the status of the mirror.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum DataStatus {
+    /// The recording, because the request has the parameter `at`.
+    Past,
+    #[serde(untagged)]
+    Mirror(ClusterStatus),
+}
+
+impl Freshness {
+    pub fn is_live(self) -> bool {
+        self.status == DataStatus::Mirror(ClusterStatus::Live)
+    }
+}
 
 /// An error (RFC 9457).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

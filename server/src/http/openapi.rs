@@ -50,6 +50,25 @@ impl Operation<'_> {
         response
     }
 
+    fn add_freshness_headers(&mut self) {
+        let responses = self.fields["responses"].as_object_mut().into_iter().flatten();
+        for (status, response) in responses {
+            // Callers who are not signed in learn nothing about a cluster.
+            let is_required = status.starts_with(['2', '3']);
+            response["headers"] = json!({
+                api::STATUS_HEADER: {
+                    "description": "Only `live` promises that the data is up to date.",
+                    "required": is_required,
+                    "schema": self.schemas.subschema_for::<api::DataStatus>(),
+                },
+                api::AGE_HEADER: {
+                    "description": "The greatest possible age of the data, in milliseconds. Missing if it is unknown.",
+                    "schema": {"type": "integer", "minimum": 0},
+                },
+            });
+        }
+    }
+
     fn add_json_response<T: JsonSchema>(&mut self, status: StatusCode) {
         let schema = self.schemas.subschema_for::<T>();
         self.add_response(status)["content"][JSON] = json!({ "schema": schema });
@@ -124,6 +143,9 @@ impl Route {
         });
         let mut operation = Operation { schemas, parameters, fields };
         self.descriptions.iter().for_each(|describe| describe(&mut operation));
+        if path.starts_with("/clusters/{cluster}") {
+            operation.add_freshness_headers();
+        }
         operation.fields["parameters"] = operation.parameters.into();
         operation.fields
     }

@@ -1,0 +1,112 @@
+//! Adds the status and the age of the data to every response about a cluster.
+
+use std::time::{Duration, Instant};
+
+use axum::RequestExt as _;
+use axum::extract::{Query, Request, State};
+use axum::http::HeaderValue;
+use axum::middleware::Next;
+use axum::response::Response;
+use serde::Deserialize;
+use zooscope_protocol::api::{AGE_HEADER, DataStatus, Freshness, STATUS_HEADER};
+use zooscope_protocol::{ClusterStatus, Timestamp};
+
+use crate::app::{App, VisibleCluster};
+use crate::clock;
+
+#[derive(Debug, Deserialize)]
+struct Moment {
+    at: Timestamp,
+}
+
+/// The mirror before or after a handler has read it.
+#[derive(Debug, Clone, Copy)]
+struct Observation {
+    status: ClusterStatus,
+    since: Timestamp,
+    stale_ms: Option<u64>,
+}
+
+pub(super) async fn add_headers(State(app): State<App>, mut request: Request, next: Next) -> Response {
+    let Ok(cluster) = request.extract_parts_with_state::<VisibleCluster, _>(&app).await else {
+        return next.run(request).await;
+    };
+    let moment = Query::<Moment>::try_from_uri(request.uri()).ok();
+
+    let (started, before) = (Instant::now(), Observation::of(&cluster));
+    let mut response = next.run(request).await;
+    let freshness = match moment {
+        Some(moment) => past(&cluster, moment.at),
+        None => present(before, Observation::of(&cluster), started.elapsed()),
+    };
+
+    let headers = response.headers_mut();
+    let status = serde_json::json!(freshness.status);
+    if let Some(status) = status.as_str().and_then(|status| HeaderValue::from_str(status).ok()) {
+        headers.insert(STATUS_HEADER, status);
+    }
+    if let Some(age_ms) = freshness.age_ms {
+        headers.insert(AGE_HEADER, age_ms.into());
+    }
+    response
+}
+
+impl Observation {
+    fn of(cluster: &VisibleCluster) -> Self {
+        let stats = cluster.stats();
+        let (status, since) = cluster.status();
+        let stale_ms = match status {
+            ClusterStatus::Live => stats.stale_ms,
+            ClusterStatus::Stale | ClusterStatus::Failed if stats.scan_ms.is_some() => {
+                // ZooKeeper answers during a rescan, but the published tree stays old.
+                stats.stale_ms.map(|stale_ms| stale_ms.max(since.millis_until(clock::now())))
+            }
+            ClusterStatus::Stale
+            | ClusterStatus::Failed
+            | ClusterStatus::Connecting
+            | ClusterStatus::Scanning
+            | ClusterStatus::ReadOnly => None,
+        };
+        Self { status, since, stale_ms }
+    }
+}
+
+/// A handler may have read any revision between the two observations, so this describes the worst of them.
+fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshness {
+    let status = match (before.status, after.status) {
+        (ClusterStatus::Live, ClusterStatus::Live) if before.since != after.since => ClusterStatus::Stale,
+        (ClusterStatus::Live, other) | (other, _) => other,
+    };
+    let stale_ms = before.stale_ms.filter(|_| after.status != ClusterStatus::ReadOnly);
+    let age_ms = stale_ms.map(|stale_ms| stale_ms + elapsed.as_millis() as u64);
+    Freshness { status: DataStatus::Mirror(status), age_ms }
+}
+
+/// In a gap, the data is from the start of the gap.
+fn past(cluster: &VisibleCluster, at: Timestamp) -> Freshness {
+    let recorded = cluster.gap_at(at).map_or(at, |gap| gap.since);
+    Freshness { status: DataStatus::Past, age_ms: Some(recorded.millis_until(clock::now())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use ClusterStatus::{Live, ReadOnly, Scanning, Stale};
+
+    use super::*;
+
+    #[test]
+    fn change_during_a_request_is_not_live() {
+        let observe = |(status, since, stale_ms)| Observation { status, since: Timestamp(since), stale_ms };
+        for (before, after, status, age_ms) in [
+            ((Live, 1, Some(300)), (Live, 1, Some(5)), Live, Some(320)),
+            ((Live, 1, Some(300)), (Live, 2, Some(5)), Stale, Some(320)),
+            ((Live, 1, Some(300)), (Stale, 2, Some(320)), Stale, Some(320)),
+            ((Stale, 1, Some(9_000)), (Live, 2, Some(5)), Stale, Some(9_020)),
+            ((Scanning, 1, None), (Live, 2, Some(5)), Scanning, None),
+            ((Live, 1, Some(300)), (ReadOnly, 2, None), ReadOnly, None),
+        ] {
+            let freshness = present(observe(before), observe(after), Duration::from_millis(20));
+            assert_eq!(freshness, Freshness { status: DataStatus::Mirror(status), age_ms });
+        }
+    }
+}
