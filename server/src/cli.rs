@@ -2,6 +2,7 @@
 
 mod actions;
 mod client;
+mod source;
 mod views;
 
 use std::io::{IsTerminal as _, Write as _};
@@ -15,6 +16,8 @@ use zooscope_protocol::{Severity, Timestamp, ZnodePath};
 
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags};
+use self::source::Source;
+use self::views::{Content, Output};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -101,7 +104,7 @@ pub(crate) struct PathFlags {
 
 #[derive(Debug, Args)]
 pub(crate) struct ViewFlags {
-    /// Print the JSON of the API on one line, with all pages merged.
+    /// Print the JSON of the API on one line, with all pages merged and the additional key `freshness`.
     #[arg(long)]
     json: bool,
     /// Print again after each change, at most once a second.
@@ -171,40 +174,69 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 }
 
 async fn show(client: &Client, view: &ViewCommand, flags: &ViewFlags, is_past: bool) -> Result<(), Failure> {
-    const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
-    let mut shown = None;
     let is_check = matches!(view, ViewCommand::Findings { fail_on: Some(_), .. });
+    if !is_past {
+        client.wait_for_mirror().await?;
+    }
+
+    let (mut shown, mut is_watching) = (None, false);
     loop {
-        let render = async {
-            if !is_past {
-                client.wait_until_live().await?;
-            }
-            views::render(client, view, flags.json).await
+        // The past does not depend on the mirror, and a running watch continues with a warning.
+        let accepts = |source: &Source| {
+            source.is_current() || is_past || (is_watching && !is_check && source.has_data())
         };
-        match render.await {
+        match read(client, view, flags, accepts).await {
             // Keep watching. For example, ZooKeeper deletes the directory of an idle lock.
-            Err(failure) if shown.is_some() && failure.exit_code == 1 && !is_check => {
-                if shown.replace(Vec::new()) != Some(Vec::new()) {
+            Err(failure) if is_watching && failure.exit_code == 1 && !is_check => {
+                if shown.take().is_some() {
                     eprintln!("zooscope: {}", one_line(&failure.message));
                 }
             }
             Err(failure) => return Err(failure),
-            Ok(views::Output { mut bytes, failure }) => {
-                if flags.watch && !flags.json {
-                    bytes.push(b'\n');
-                    if std::io::stdout().is_terminal() {
-                        bytes = [CLEAR_SCREEN, &bytes].concat();
-                    }
-                }
-                let has_reader = shown.as_ref() == Some(&bytes) || print(&bytes)?;
+            Ok((Output { content, failure }, source)) => {
+                let state = Some((content.clone(), source.freshness.status));
+                let has_reader = shown == state || print_content(content, &source, flags)?;
                 if !flags.watch || !has_reader || failure.is_some() {
                     return failure.map_or(Ok(()), Err);
                 }
-                shown = Some(bytes);
+                (shown, is_watching) = (state, true);
             }
         }
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
+}
+
+async fn read(
+    client: &Client,
+    view: &ViewCommand,
+    flags: &ViewFlags,
+    accepts: impl Fn(&Source) -> bool,
+) -> Result<(Output, Source), Failure> {
+    let output = views::render(client, view, flags.json).await;
+    match (output, client.take_source().await) {
+        (_, Some(source)) if !accepts(&source) => Err(source.refusal()),
+        (Err(failure), Some(source)) if !source.freshness.is_live() && !flags.watch => {
+            source.report(flags.json);
+            Err(failure)
+        }
+        (output, source) => Ok((output?, Source::required(source)?)),
+    }
+}
+
+fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result<bool, Failure> {
+    const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
+    let bytes = match content {
+        Content::Json(body) => source.json_line(body).into_bytes(),
+        Content::Bytes(bytes) if flags.watch => {
+            let clear = if std::io::stdout().is_terminal() { CLEAR_SCREEN } else { b"" };
+            [clear, &bytes, b"\n"].concat()
+        }
+        Content::Bytes(bytes) => bytes,
+    };
+
+    let has_reader = print(bytes)?;
+    source.report(flags.json);
+    Ok(has_reader)
 }
 
 /// Returns `false` if the reader is gone, as after `| head`.

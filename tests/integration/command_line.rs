@@ -43,7 +43,8 @@ async fn reading_works_directly_and_through_console() {
         expect("who /app/lock", variables, 0, "waiting  bob\\u{202e}").await;
         expect("queues --json", variables, 0, "\"depth\":3").await;
         expect("tree /app", variables, 0, &format!("/app/lock/{}", kazoo_contender(1))).await;
-        assert_eq!(expect("get /app/a&b", variables, 0, "").await, "one\r\ntwo");
+        let data = expect("get /app/a&b", variables, 0, "").await;
+        assert!(data.starts_with("one\r\ntwoLive."), "the exact bytes, then the standard error: {data:?}");
         let page: Value =
             serde_json::from_str(&expect("tree /many --json", variables, 0, "\"total\":10001").await)
                 .unwrap();
@@ -53,10 +54,9 @@ async fn reading_works_directly_and_through_console() {
         expect("who /app", variables, 1, "(no_lock)").await;
     }
     let node = expect(&format!("get /app --json --zookeeper {connect}"), &[], 0, "").await;
-    assert_eq!(
-        serde_json::from_str::<Value>(&node).unwrap(),
-        fixture.console.get_json::<Value>("/clusters/test/node?path=/app").await
-    );
+    let mut node: Value = serde_json::from_str(&node).unwrap();
+    assert_eq!(node.as_object_mut().unwrap().remove("freshness").unwrap()["status"], "live");
+    assert_eq!(node, fixture.console.get_json::<Value>("/clusters/test/node?path=/app").await);
     expect(&format!("history /app/lock --url {url}"), &[], 0, "ann").await;
 
     let watch = Service::start(&format!("zooscope locks --watch --zookeeper {connect}"), &[]);

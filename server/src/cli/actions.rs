@@ -11,6 +11,7 @@ use zooscope_protocol::api::{ApprovalRequired, ExecuteRequest, LockBody, Page, P
 use zooscope_protocol::{Action, Item, Member, Node, Outcome, Plan, SessionId, Target, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, from_json};
+use super::source::Source;
 use super::views::{cell, holder};
 use super::{Failure, one_line, print};
 
@@ -61,6 +62,7 @@ pub(super) async fn release(
     if !flags.dry_run
         && !flags.json
         && let Ok(LockBody { lock, .. }) = read_lock(&lock.path).await
+        && client.is_live()
     {
         print(if lock.held_by == 0 {
             "The lock is free.\n".to_owned()
@@ -85,17 +87,23 @@ pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(),
 
 async fn connect(path: &ZnodePath, flags: &ActionFlags) -> Result<(Client, Node), Failure> {
     let client = Client::connect(&flags.connection, true).await?;
-    client.wait_until_live().await?;
-    let node = from_json(&client.get("node", &[("path", path.as_str()), ("bytes", "0")]).await?)?;
-    Ok((client, node))
+    client.wait_for_mirror().await?;
+
+    let node = client.get("node", &[("path", path.as_str()), ("bytes", "0")]).await;
+    match client.take_source().await {
+        Some(source) if !source.freshness.is_live() => Err(source.refusal()),
+        _ => Ok((client, from_json(&node?)?)),
+    }
 }
 
 async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Result<(), Failure> {
     let answer = client.post("plans", &json!(action)).await?;
     let body: PlanBody = from_json(&answer)?;
     let description = describe(&body.plan, &client.cluster);
+    let source = Source::required(client.take_source().await)?;
+    source.report(flags.json);
     if flags.dry_run {
-        return print(if flags.json { format!("{answer}\n") } else { description }).map(drop);
+        return print(if flags.json { source.json_line(answer) } else { description }).map(drop);
     }
     eprintln!("{description}");
     let tickets = &body.requirements.tickets;
@@ -113,7 +121,7 @@ async fn execute(client: &Client, action: &Action, flags: &ActionFlags) -> Resul
     };
     let answer = client.post(&format!("plans/{}/execute", body.plan.digest), &json!(request)).await?;
     if flags.json {
-        print(format!("{answer}\n"))?;
+        print(client.take_source().await.unwrap_or(source).json_line(answer.clone()))?;
     }
     if from_json::<ApprovalRequired>(&answer).is_ok() {
         return Err(Failure::runtime(

@@ -8,8 +8,9 @@ use anyhow::Context as _;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::ConnectInfo;
-use axum::http::{Request, header};
+use axum::http::{HeaderMap, Request, header};
 use clap::Args;
+use parking_lot::Mutex;
 use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -17,15 +18,18 @@ use tempfile::TempDir;
 use tower::ServiceExt as _;
 use zooscope::config::{self, Config};
 use zooscope::secret::Secret;
-use zooscope_protocol::api::{CSRF_HEADER, ClusterBody};
+use zooscope_protocol::api::{AGE_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER};
 use zooscope_protocol::{ClusterStatus, View};
 
+use super::source::Source;
 use super::{Failure, one_line};
 
 const DEFAULT_URL: &str = "http://127.0.0.1:9180";
 /// Longer than the timeout of the server.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a command waits for a better attempt after one has failed or found only a read-only server.
+const RETRY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Args)]
 pub(super) struct ConnectionFlags {
@@ -50,6 +54,8 @@ pub(super) struct Client {
     url: Url,
     pub(super) cluster: String,
     transport: Transport,
+    /// The worst of the answers since the last call of [`Self::take_source`].
+    freshness: Mutex<Option<Freshness>>,
 }
 
 enum Transport {
@@ -85,7 +91,8 @@ impl Client {
         let token = token.or_else(|| variable("ZOOSCOPE_TOKEN").map(Secret::new));
         let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
         let http = zooscope::http_client::new().map_err(Failure::runtime)?;
-        let mut client = Self { url, cluster: String::new(), transport: Transport::Remote { http, token } };
+        let transport = Transport::Remote { http, token };
+        let mut client = Self { url, cluster: String::new(), transport, freshness: Mutex::default() };
         let clusters = client.clusters().await?;
         client.cluster = choose_cluster(flags, clusters.iter().map(|cluster| &*cluster.info.name))?;
         Ok(client)
@@ -101,7 +108,7 @@ impl Client {
         let (app, actions) = zooscope::start(config, address).await?;
         let router = zooscope::http::router(app, actions);
         let transport = Transport::InProcess { router, _data_dir: data_dir };
-        Ok(Self { url: parse_url(DEFAULT_URL, false)?, cluster, transport })
+        Ok(Self { url: parse_url(DEFAULT_URL, false)?, cluster, transport, freshness: Mutex::default() })
     }
 
     pub(super) fn is_direct(&self) -> bool {
@@ -112,26 +119,41 @@ impl Client {
         from_json(&parse_json(&self.request("", &[], None).await?)?)
     }
 
-    /// An empty or stale mirror would give wrong answers.
-    pub(super) async fn wait_until_live(&self) -> Result<(), Failure> {
+    async fn status(&self) -> Result<ClusterBody, Failure> {
+        let cluster = self.clusters().await?.into_iter().find(|cluster| cluster.info.name == self.cluster);
+        Ok(cluster.context("the console no longer has this cluster")?)
+    }
+
+    /// Waits until the mirror is live, or until more waiting is unlikely to help.
+    pub(super) async fn wait_for_mirror(&self) -> Result<(), Failure> {
         let start = Instant::now();
         loop {
-            let mut clusters = self.clusters().await?.into_iter().map(|cluster| cluster.info);
-            let info = clusters
-                .find(|info| info.name == self.cluster)
-                .context("the console no longer has this cluster")?;
-            match info.status {
-                ClusterStatus::Live => return Ok(()),
-                ClusterStatus::Scanning => {}
-                _ if start.elapsed() < CONNECT_TIMEOUT => {}
-                _ => {
-                    let cause = info.error.unwrap_or_else(|| "no answer".to_owned());
-                    let message = format!("cannot read ZooKeeper at {}: {cause}", info.connect);
-                    return Err(Failure::runtime(message));
-                }
+            let info = self.status().await?.info;
+            let timeout = match info.status {
+                ClusterStatus::Live | ClusterStatus::Failed => Duration::ZERO,
+                ClusterStatus::Scanning => Duration::MAX,
+                ClusterStatus::ReadOnly => RETRY_TIMEOUT,
+                ClusterStatus::Connecting if info.error.is_some() => RETRY_TIMEOUT,
+                ClusterStatus::Connecting | ClusterStatus::Stale => CONNECT_TIMEOUT,
+            };
+            if start.elapsed() >= timeout {
+                return Ok(());
             }
             tokio::time::sleep((start.elapsed() / 50).max(Duration::from_millis(5))).await;
         }
+    }
+
+    /// Whether all answers since the last call of [`Self::take_source`] were live.
+    pub(super) fn is_live(&self) -> bool {
+        self.freshness.lock().is_some_and(Freshness::is_live)
+    }
+
+    /// The source of the answers since the last call. `None` if there were none.
+    pub(super) async fn take_source(&self) -> Option<Source> {
+        let freshness = self.freshness.lock().take()?;
+        // The answers count even if the console has stopped since.
+        let info = self.status().await.ok().map(|cluster| cluster.info);
+        Some(Source { freshness, info })
     }
 
     pub(super) async fn get_bytes(&self, path: &str, parameters: &Parameters<'_>) -> Result<Bytes, Failure> {
@@ -173,7 +195,7 @@ impl Client {
         let mut url = self.url.clone();
         url.set_path(&format!("{}/api/v1/clusters{path}", self.url.path().trim_end_matches('/')));
         url.query_pairs_mut().extend_pairs(parameters);
-        let (status, bytes) = self.transport.send(url, body).await.map_err(|error| {
+        let (status, headers, bytes) = self.transport.send(url, body).await.map_err(|error| {
             let advice = if body.is_some() {
                 "check the audit log before you try again"
             } else {
@@ -182,6 +204,10 @@ impl Client {
             let cause = error.root_cause();
             Failure::runtime(format!("the console at {} does not answer: {cause}; {advice}", self.url))
         })?;
+        if let Some(freshness) = read_freshness(&headers) {
+            let mut worst = self.freshness.lock();
+            *worst = Some(worst.map_or(freshness, |earlier| worse(earlier, freshness)));
+        }
         if status.is_success() {
             return Ok(bytes);
         }
@@ -201,7 +227,7 @@ impl Client {
 }
 
 impl Transport {
-    async fn send(&self, url: Url, body: Option<&Value>) -> anyhow::Result<(StatusCode, Bytes)> {
+    async fn send(&self, url: Url, body: Option<&Value>) -> anyhow::Result<(StatusCode, HeaderMap, Bytes)> {
         match self {
             Self::Remote { http, token } => {
                 let origin = url.origin().ascii_serialization();
@@ -214,16 +240,32 @@ impl Transport {
                     None => request.header(header::ORIGIN, origin),
                 };
                 let response = request.timeout(REQUEST_TIMEOUT).send().await?;
-                Ok((response.status(), response.bytes().await?))
+                Ok((response.status(), response.headers().clone(), response.bytes().await?))
             }
             Self::InProcess { router, .. } => {
                 let peer = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 0)));
                 let request =
                     Request::get(url.as_str()).header(header::HOST, url.authority()).extension(peer);
                 let response = router.clone().oneshot(request.body(Body::empty())?).await?;
-                Ok((response.status(), axum::body::to_bytes(response.into_body(), usize::MAX).await?))
+                let (head, body) = response.into_parts();
+                Ok((head.status, head.headers, axum::body::to_bytes(body, usize::MAX).await?))
             }
         }
+    }
+}
+
+fn read_freshness(headers: &HeaderMap) -> Option<Freshness> {
+    let text = |name: &str| headers.get(name)?.to_str().ok();
+    let status = serde_json::from_value(text(STATUS_HEADER)?.into()).ok()?;
+    Some(Freshness { status, age_ms: text(AGE_HEADER).and_then(|age| age.parse().ok()) })
+}
+
+/// The first answer that is not live, or else the older one.
+fn worse(earlier: Freshness, later: Freshness) -> Freshness {
+    match (earlier.is_live(), later.is_live()) {
+        (false, _) => earlier,
+        (true, false) => later,
+        (true, true) => Freshness { age_ms: earlier.age_ms.max(later.age_ms), ..earlier },
     }
 }
 

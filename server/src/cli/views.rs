@@ -16,15 +16,21 @@ use super::client::{Client, from_json};
 use super::{Failure, ViewCommand, one_line};
 
 pub(super) struct Output {
-    pub(super) bytes: Vec<u8>,
+    pub(super) content: Content,
     /// Ends the command after the output.
     pub(super) failure: Option<Failure>,
+}
+
+#[derive(Clone, PartialEq)]
+pub(super) enum Content {
+    Json(Value),
+    Bytes(Vec<u8>),
 }
 
 pub(super) async fn render(client: &Client, view: &ViewCommand, as_json: bool) -> Result<Output, Failure> {
     let limit = zooscope_protocol::View::MAX_ROWS.to_string();
     let mut failure = None;
-    let text = match view {
+    let content = match view {
         // Pages in this order don't skip or repeat rows that change meanwhile.
         ViewCommand::Locks(_) => {
             format(&client.get_all("locks", &[("sort", "path")]).await?, as_json, locks)?
@@ -43,18 +49,22 @@ pub(super) async fn render(client: &Client, view: &ViewCommand, as_json: bool) -
             format(&body, as_json, |body| who(&body, at.unwrap_or_else(clock::now)))?
         }
         ViewCommand::Tree { root, .. } if as_json => {
-            format!("{}\n", client.get_all("children", &[("path", root.path.as_str())]).await?)
+            Content::Json(client.get_all("children", &[("path", root.path.as_str())]).await?)
         }
-        ViewCommand::Tree { root, depth } => tree(client, root.path.as_str(), *depth).await?,
+        ViewCommand::Tree { root, depth } => {
+            Content::Bytes(tree(client, root.path.as_str(), *depth).await?.into())
+        }
         ViewCommand::Get(znode) if as_json => {
-            format!("{}\n", client.get("node", &[("path", znode.path.as_str()), ("bytes", "1048576")]).await?)
+            Content::Json(client.get("node", &[("path", znode.path.as_str()), ("bytes", "1048576")]).await?)
         }
         ViewCommand::Get(znode) => {
             let data = client.get_bytes("node/data", &[("path", znode.path.as_str())]).await?;
             if !std::io::stdout().is_terminal() {
-                return Ok(Output { bytes: data.into(), failure });
+                return Ok(Output { content: Content::Bytes(data.into()), failure });
             }
-            String::from_utf8_lossy(&data).lines().map(|line| one_line(line) + "\n").collect()
+            let text: String =
+                String::from_utf8_lossy(&data).lines().map(|line| one_line(line) + "\n").collect();
+            Content::Bytes(text.into())
         }
         ViewCommand::Findings { fail_on, .. } => {
             let list = client.get("findings", &[("limit", &limit)]).await?;
@@ -62,8 +72,12 @@ pub(super) async fn render(client: &Client, view: &ViewCommand, as_json: bool) -
             if fail_on.is_some() && worst >= *fail_on {
                 let message = format!("found a problem with the severity {}", cell(worst));
                 failure = Some(Failure { exit_code: 3, message });
+            } else if fail_on.is_some() && !client.is_live() {
+                failure = Some(Failure::runtime(
+                    "cannot rule out problems, because the data is not live (not_live)",
+                ));
             }
-            format(&list, as_json, findings)?
+            format(&list, as_json, |list| findings(list, client.is_live()))?
         }
         ViewCommand::History { lock, since } => {
             let since_ms = since.as_millis().try_into().unwrap_or(i64::MAX);
@@ -72,22 +86,20 @@ pub(super) async fn render(client: &Client, view: &ViewCommand, as_json: bool) -
             format(&client.get("history/lock", &parameters).await?, as_json, history)?
         }
     };
-    Ok(Output { bytes: text.into_bytes(), failure })
+    Ok(Output { content, failure })
 }
 
 fn format<T: DeserializeOwned>(
     json: &Value,
     as_json: bool,
     text: impl Fn(T) -> String,
-) -> Result<String, Failure> {
-    if as_json { Ok(format!("{json}\n")) } else { from_json(json).map(text) }
+) -> Result<Content, Failure> {
+    Ok(if as_json { Content::Json(json.clone()) } else { Content::Bytes(text(from_json(json)?).into()) })
 }
 
 async fn warn_about_gap(client: &Client, at: Timestamp) -> Result<(), Failure> {
     let period: RecordedPeriod = from_json(&client.get("history", &[]).await?)?;
-    if let Some(gap) =
-        period.gaps.iter().find(|gap| gap.since <= at && gap.until.is_none_or(|until| at < until))
-    {
+    if let Some(gap) = period.gaps.iter().find(|gap| gap.contains(at)) {
         eprintln!("No data for this time. {} This is the state of {:#}.", gap.cause, gap.since);
     }
     Ok(())
@@ -161,9 +173,10 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
     Ok(table(["ZNODE", "CHILDREN", "BYTES", "CHANGED", "OWNER"], rows.into_iter()))
 }
 
-fn findings(list: FindingList) -> String {
+fn findings(list: FindingList, is_live: bool) -> String {
     if list.total == 0 {
-        return "No problems found.\n".to_owned();
+        let text = if is_live { "No problems found." } else { "Problems are unknown: the data is not live." };
+        return format!("{text}\n");
     }
     let left_out = left_out(list.total.saturating_sub(list.rows.len() as u32));
     let rows = list

@@ -1,0 +1,92 @@
+//! Tells whether the output of a command is live, and how old it is.
+
+use serde_json::{Value, json};
+use zooscope_protocol::api::{DataStatus, Freshness};
+use zooscope_protocol::duration::format_duration;
+use zooscope_protocol::{ClusterInfo, ClusterStatus};
+
+use super::{Failure, one_line};
+
+pub(super) struct Source {
+    pub(super) freshness: Freshness,
+    /// The cluster shortly after the answers.
+    pub(super) info: Option<ClusterInfo>,
+}
+
+impl Source {
+    pub(super) fn required(source: Option<Self>) -> Result<Self, Failure> {
+        let missing = "the console does not say whether its data is live; use the same version of zooscope";
+        source.ok_or_else(|| Failure::runtime(missing))
+    }
+
+    /// Whether the mirror had a tree. Without one, lists are empty and every path is unknown.
+    pub(super) fn has_data(&self) -> bool {
+        self.freshness.age_ms.is_some() || self.is_current()
+    }
+
+    /// Whether the data is the best that ZooKeeper or the recording can give.
+    pub(super) fn is_current(&self) -> bool {
+        matches!(
+            self.freshness.status,
+            DataStatus::Past | DataStatus::Mirror(ClusterStatus::Live | ClusterStatus::ReadOnly)
+        )
+    }
+
+    /// The error of a command that needs better data.
+    pub(super) fn refusal(&self) -> Failure {
+        let age =
+            self.freshness.age_ms.map(|age| format!(" The console's data is {} old.", format_duration(age)));
+        let (address, cause) = (self.address(), self.cause());
+        let message =
+            format!("cannot read ZooKeeper{address}: {cause}{} (not_live)", age.unwrap_or_default());
+        Failure::runtime(one_line(&message))
+    }
+
+    /// Prints the status on the standard error. JSON output contains it, so there only warnings are printed.
+    pub(super) fn report(&self, as_json: bool) {
+        let is_expected = self.freshness.is_live() || self.freshness.status == DataStatus::Past;
+        if !(as_json && is_expected) {
+            eprintln!("{}", one_line(&self.sentence()));
+        }
+    }
+
+    /// A JSON object with the additional key `freshness`, on one line.
+    pub(super) fn json_line(&self, mut body: Value) -> String {
+        if let Some(fields) = body.as_object_mut() {
+            fields.insert("freshness".to_owned(), json!(self.freshness));
+        }
+        format!("{body}\n")
+    }
+
+    fn sentence(&self) -> String {
+        let age = match self.freshness.age_ms {
+            Some(age) => format!("The data is {} old.", format_duration(age)),
+            None => "The age of the data is unknown.".to_owned(),
+        };
+        match self.freshness.status {
+            DataStatus::Mirror(ClusterStatus::Live) => format!("Live. {age}"),
+            DataStatus::Past => format!("From the recording. {age}"),
+            DataStatus::Mirror(_) => {
+                format!("Warning: not live. {age} ZooKeeper{}: {}", self.address(), self.cause())
+            }
+        }
+    }
+
+    fn address(&self) -> String {
+        self.info.as_ref().map(|info| format!(" at {}", info.connect)).unwrap_or_default()
+    }
+
+    fn cause(&self) -> String {
+        let error = self.info.as_ref().and_then(|info| info.error.as_deref());
+        let cause = match self.freshness.status {
+            DataStatus::Mirror(ClusterStatus::ReadOnly) => {
+                "The server is read-only: it has lost its quorum, and may have missed changes."
+            }
+            DataStatus::Mirror(ClusterStatus::Connecting) => error.unwrap_or("No server has answered yet."),
+            DataStatus::Mirror(ClusterStatus::Scanning) => "The console is still reading the znodes.",
+            DataStatus::Mirror(ClusterStatus::Live | ClusterStatus::Stale | ClusterStatus::Failed)
+            | DataStatus::Past => error.unwrap_or("The connection was interrupted."),
+        };
+        format!("{}.", cause.trim_end_matches('.'))
+    }
+}
