@@ -3,6 +3,7 @@
 mod first_look;
 mod freeze;
 mod navigation;
+mod outage;
 mod shortcuts;
 mod time_bar;
 mod top_bar;
@@ -14,6 +15,7 @@ use wasm_bindgen_futures::spawn_local;
 use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, freeze_dialog};
 use crate::app::navigation::Sidebar;
+use crate::app::outage::OutageBanner;
 use crate::app::time_bar::TimeBar;
 use crate::app::top_bar::TopBar;
 use crate::browser::find_element;
@@ -135,7 +137,11 @@ fn App() -> impl IntoView {
             <Sidebar/>
             <TopBar shortcuts_open freeze_dialog_state/>
             <TimeBar/>
-            <div class="banners"><FirstLookBanner/> <FreezeBanner freeze_dialog_state/></div>
+            <div class="banners">
+                {when(move || unknown_cluster.read().is_none(), OutageBanner)}
+                <FirstLookBanner/>
+                <FreezeBanner freeze_dialog_state/>
+            </div>
             <main class="main" id="main" tabindex="-1">{dynamic(content)}</main>
         </div>
         {dynamic(freeze_view)}

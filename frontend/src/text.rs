@@ -22,6 +22,23 @@ pub use self::waits::*;
 pub const CONNECTING_BODY: &str =
     "The console has no ZooKeeper session yet. This page updates when it is connected.";
 
+pub const OFFLINE_CAUSE: &str = "This page reconnects when the network is back.";
+pub const LOST_CAUSE: &str =
+    "The console has stopped, or the network or a proxy blocks its WebSocket. This page keeps reconnecting.";
+pub const NO_ANSWER_CAUSE: &str = "No server has answered yet.";
+pub const READ_ONLY_CAUSE: &str = "The server has lost its quorum, and may have missed changes.";
+pub const LAST_KNOWN_STATE: &str = "You see the last known state.";
+pub const NO_EVIDENCE_BODY: &str =
+    "The last known state has nothing to show here, but it may have changed since.";
+pub const NO_EVIDENCE_NOTE: &str = "Unknown without live data.";
+
+/// Starts with a capital letter and ends with a full stop.
+pub fn sentence(text: &str) -> String {
+    let mut characters = text.trim_end_matches('.').chars();
+    let first: String = characters.next().into_iter().flat_map(char::to_uppercase).collect();
+    format!("{first}{}.", characters.as_str())
+}
+
 pub const UPDATED: &str = "The console was updated. Reload this page to use the new version.";
 
 // Locks.

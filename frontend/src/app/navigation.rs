@@ -23,7 +23,9 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let user = expect_context::<CurrentUser>();
     let view = use_view(|| View::Overview);
     let count = move |read: fn(&Overview) -> Badge| {
-        Memo::new(move |_| if view.is_ready() { view.read(read).flatten() } else { None })
+        Memo::new(move |_| {
+            if view.is_ready() && cluster.has_evidence.get() { view.read(read).flatten() } else { None }
+        })
     };
     let locks = count(|overview| Some((format_number(u64::from(overview.locks)), Level::Ok, None)));
     let queues = count(|overview| Some((format_number(u64::from(overview.queues)), Level::Ok, None)));

@@ -282,10 +282,12 @@ fn GlobalSearch() -> impl IntoView {
         };
         results.get().into_iter().enumerate().map(row).collect_view()
     };
+    let cluster = expect_context::<ClusterState>();
     let no_results = move || match znodes.error.get() {
         Some(error) => error,
         None if znodes.is_running.get() => "Searching…".to_owned(),
-        None => "No results".to_owned(),
+        None if cluster.has_evidence.get() => "No results".to_owned(),
+        None => text::NO_EVIDENCE_NOTE.to_owned(),
     };
     let list = move || {
         view! {

@@ -12,6 +12,29 @@ pub(crate) fn empty_state(icon: Icon, title: impl Into<String>, body: impl Into<
     empty_state_with(icon, title, body, ().into_any())
 }
 
+/// Says that something does not exist in the cluster, if the console can know that.
+pub(crate) fn absence_state(icon: Icon, title: &'static str, body: impl Into<String>) -> AnyView {
+    let body = body.into();
+    with_evidence(move || empty_state(icon, title, body.clone()))
+}
+
+/// Like [`absence_state`], for a section of a page.
+pub(crate) fn absence_note(text: &'static str) -> AnyView {
+    let cluster = expect_context::<ClusterState>();
+    dynamic(move || footnote(if cluster.has_evidence.get() { text } else { text::NO_EVIDENCE_NOTE }))
+        .into_any()
+}
+
+fn with_evidence(claim: impl Fn() -> AnyView + Send + 'static) -> AnyView {
+    let cluster = expect_context::<ClusterState>();
+    dynamic(move || match (cluster.has_evidence.get(), cluster.unavailable.get()) {
+        (true, _) => claim(),
+        (false, true) => loading_state_of(|| None, 6),
+        (false, false) => empty_state(Icon::WARN, "No live data", text::NO_EVIDENCE_BODY),
+    })
+    .into_any()
+}
+
 /// `next_step` is a link or button below the text.
 fn empty_state_with(
     icon: Icon,
@@ -32,16 +55,20 @@ fn empty_state_with(
 
 pub(crate) fn no_matches(key: &'static str) -> AnyView {
     let router = expect_context::<Router>();
-    let clear = button("clear-filter", "Clear filter", move || router.set_query(key, ""));
-    empty_state_with(Icon::SEARCH, "No results", "Nothing matches this filter.", clear)
+    with_evidence(move || {
+        let clear = button("clear-filter", "Clear filter", move || router.set_query(key, ""));
+        empty_state_with(Icon::SEARCH, "No results", "Nothing matches this filter.", clear)
+    })
 }
 
 /// For an empty list of locks or queues.
 pub(crate) fn nothing_detected(icon: Icon, title: &'static str, body: &'static str) -> AnyView {
     let router = expect_context::<Router>();
-    let href = router.live_href(Page::Recipes);
-    let link = view! { <a class="link" href=href>"Supported layouts and declarations"</a> };
-    empty_state_with(icon, title, body, link.into_any())
+    with_evidence(move || {
+        let href = router.live_href(Page::Recipes);
+        let link = view! { <a class="link" href=href>"Supported layouts and declarations"</a> };
+        empty_state_with(icon, title, body, link.into_any())
+    })
 }
 
 pub(crate) fn footnote(text: impl Into<String>) -> AnyView {

@@ -9,7 +9,7 @@ use zooscope_protocol::{Lock, Timestamp};
 
 use crate::browser::{set_focus, sibling};
 use crate::components::{
-    dynamic, footnote, keyed_rows, latest, legend_entry, level_mark, option_control, path_text,
+    absence_note, dynamic, keyed_rows, latest, legend_entry, level_mark, option_control, path_text,
     pointer_position, selection_note, time_axis, time_chart, when, worst_level,
 };
 use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
@@ -92,7 +92,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let empty_text = move || {
         let is_lock = history.by.get() == ContentionBy::Lock;
         let text = if is_lock { "No lock is held." } else { "No client was blocked." };
-        is_empty.get().then(|| footnote(text))
+        is_empty.get().then(|| absence_note(text))
     };
     let error = move || {
         history.error.get().map(|error| {
@@ -329,7 +329,7 @@ fn cell_text(history: History, row: Option<&ContentionRow>, column: usize) -> Op
     let range = history.column(column)?;
     let blocked = row.and_then(|row| row.columns.get(column).copied()).unwrap_or(0);
     let time = text::time_range(range, utc_offset_minutes(range.from));
-    let is_gap = blocked == 0 && history.gap_at(range.from).is_some();
+    let is_gap = blocked == 0 && history.gaps().iter().any(|gap| gap.contains(range.from));
     Some([time, if is_gap { "No data.".to_owned() } else { text::blocked_time(blocked) }])
 }
 

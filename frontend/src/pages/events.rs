@@ -7,7 +7,7 @@ use zooscope_protocol::view::Journal;
 use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, dynamic, empty_state, footnote, icon, keyed_rows, loading_state,
+    FilterField, Icon, ListHandle, absence_note, absence_state, dynamic, icon, keyed_rows, loading_state,
     path_text, section, segmented_control, time_of_day, when,
 };
 use crate::format::{escape_invisible, format_number};
@@ -84,10 +84,10 @@ pub(crate) fn Events() -> impl IntoView {
     });
     let list = move || match state.get() {
         (true, true, true) => {
-            empty_state(Icon::EVENTS, "No events yet", "Changes to znodes appear here within a second.")
+            absence_state(Icon::EVENTS, "No events yet", "Changes to znodes appear here within a second.")
         }
         (true, true, false) => {
-            empty_state(Icon::SEARCH, "No results", "No recent event matches this filter.")
+            absence_state(Icon::SEARCH, "No results", "No recent event matches this filter.")
         }
         (true, false, _) => grid(handle, "t-events", "Events", column_titles(COLUMNS), matching_events, row),
         (false, ..) => loading_state(view, 12),
@@ -209,8 +209,9 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
         let events = events.read_untracked();
         events.as_ref()?.iter().find(|event| event.seq == seq).cloned().map(event_line)
     };
-    let empty_text =
-        move || events.read().as_ref()?.is_empty().then(|| footnote("No events since the console started."));
+    let empty_text = move || {
+        events.read().as_ref()?.is_empty().then(|| absence_note("No events since the console started."))
+    };
     let more = move || {
         let route = router.link(Page::Events);
         let filter = if path.is_root() { String::new() } else { format!("path:{path}") };

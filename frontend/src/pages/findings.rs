@@ -6,14 +6,14 @@ use zooscope_protocol::view::FindingList;
 use zooscope_protocol::{Finding, FindingSubject, View};
 
 use crate::components::{
-    Icon, dynamic, empty_state, evidence_links, keyed_rows, level_class, level_mark, level_of, level_word,
+    Icon, absence_state, dynamic, evidence_links, keyed_rows, level_class, level_mark, level_of, level_word,
     loading_state, path_text, prose,
 };
 use crate::format::{Level, format_number};
 use crate::pages::deadlocks::session_link;
 use crate::pages::list::{FIRST_ROWS, MAX_ROWS};
 use crate::router::{Page, Route, Router};
-use crate::state::use_view;
+use crate::state::{ClusterState, use_view};
 use crate::text;
 
 pub(crate) fn findings_route(router: Router, code: &str) -> Route {
@@ -29,6 +29,7 @@ pub(crate) fn Findings() -> impl IntoView {
     let rows = view.select(|list: &FindingList| list.rows.clone());
     let counts = Memo::new(move |_| view.read(|list: &FindingList| (list.total, list.counts.clone())));
     let state = Memo::new(move |_| (view.is_ready(), rows.with(Vec::is_empty), code.with(Option::is_some)));
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
     let total = move || counts.read().as_ref().map(|(_, counts)| sum(counts));
     // Findings may be identical. Number them.
     let numbered_rows = move || {
@@ -53,8 +54,8 @@ pub(crate) fn Findings() -> impl IntoView {
     };
     let body = move || match state.get() {
         (false, ..) => loading_state(view, 8),
-        (true, true, false) => empty_state(Icon::CHECK, "No problems found", text::NO_FINDINGS_BODY),
-        (true, true, true) => empty_state(Icon::CHECK, "No results", text::NO_SUCH_FINDINGS_BODY),
+        (true, true, false) => absence_state(Icon::CHECK, "No problems found", text::NO_FINDINGS_BODY),
+        (true, true, true) => absence_state(Icon::CHECK, "No results", text::NO_SUCH_FINDINGS_BODY),
         (true, false, _) => view! {
             <ul class="finding-list" aria-label="Findings">
                 {keyed_rows(numbered_rows, |(_, finding), _| finding_row(&finding))}
@@ -68,7 +69,7 @@ pub(crate) fn Findings() -> impl IntoView {
             <header class="page-head">
                 <h1>
                     "Findings"
-                    <span class="count num">{dynamic(move || total().filter(|_| state.get().0).map(|total| format_number(u64::from(total))))}</span>
+                    <span class="count num">{dynamic(move || total().filter(|_| state.get().0 && has_evidence.get()).map(|total| format_number(u64::from(total))))}</span>
                 </h1>
             </header>
             <div class="body">

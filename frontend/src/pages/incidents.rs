@@ -9,7 +9,7 @@ use zooscope_protocol::{FindingSubject, Timestamp};
 
 use crate::browser::scoped_interval;
 use crate::components::{
-    Icon, age, dynamic, empty_state, error_state, keyed_rows, latest, level_of, level_word, local_and_utc,
+    Icon, absence_state, age, dynamic, error_state, keyed_rows, latest, level_of, level_word, local_and_utc,
     local_seconds, prose, skeleton, write_clipboard,
 };
 use crate::format::{Level, format_duration};
@@ -139,7 +139,7 @@ pub(crate) fn Incidents() -> impl IntoView {
     let body = move || match state.get() {
         (None, Some(error)) => error_state("Could not load the incidents", error),
         (None, None) => skeleton(8),
-        (Some(true), _) => empty_state(Icon::CHECK, "No incidents", text::NO_INCIDENTS_BODY),
+        (Some(true), _) => absence_state(Icon::CHECK, "No incidents", text::NO_INCIDENTS_BODY),
         (Some(false), _) => view! {
             <ul class="finding-list" aria-label="Incidents">
                 {keyed_rows(move || ids.get(), move |id, _| row(id))}

@@ -13,7 +13,7 @@ use crate::components::{
 };
 use crate::format::format_number;
 use crate::router::{Page, Router, UrlOption};
-use crate::state::{ViewContent, ViewHandle, use_view};
+use crate::state::{ClusterState, ViewContent, ViewHandle, use_view};
 use crate::text;
 
 pub(crate) const FIRST_ROWS: u32 = 200;
@@ -142,7 +142,10 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
         (true, false, _) => untrack(|| grid(handle, class, title, column_titles(columns), ordered, row)),
         (false, ..) => untrack(|| loading_state(view, 12)),
     };
-    let number = move || total.get().filter(|_| ready.get()).map(|total| format_number(u64::from(total)));
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let number = move || {
+        total.get().filter(|_| ready.get() && has_evidence.get()).map(|total| format_number(u64::from(total)))
+    };
     let truncated = move || truncated_note(keys.with(Vec::len), total.get().unwrap_or(0));
     let list = view! {
         <section class="page" aria-label=title>

@@ -7,8 +7,8 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, View, ZnodePath};
 
 use crate::components::{
-    CopyButton, Icon, RELEASE, RELEASE_LOCK, command_line_copies, detection_note, dynamic,
-    elapsed_with_level, empty_state, error_state, footnote, keyed_rows, latest, level_class, level_mark,
+    CopyButton, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state, command_line_copies,
+    detection_note, dynamic, elapsed_with_level, error_state, keyed_rows, latest, level_class, level_mark,
     level_of, level_of_codes, loading_state, option_control, path_links, protection_note, recipe_facts,
     release_lock, release_member, show_more, text_of,
 };
@@ -17,7 +17,7 @@ use crate::pages::list::detail_head;
 use crate::pages::lock::timeline::lock_timeline;
 use crate::pages::{HELD_LONG, WAITING_LONG, events, remedies};
 use crate::router::{MOMENT, Page, Router, UrlOption, declaration_route};
-use crate::state::{ViewHandle, use_view};
+use crate::state::{ClusterState, ViewHandle, use_view};
 use crate::text;
 
 const INITIAL_MEMBERS: usize = 8;
@@ -65,7 +65,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
             {remedies::remedy_section(view, &own_path)}
         }
         .into_any(),
-        (true, false) => empty_state(Icon::LOCK, "No lock at this path", text::NO_LOCK_BODY),
+        (true, false) => absence_state(Icon::LOCK, "No lock at this path", text::NO_LOCK_BODY),
         (false, _) => loading_state(view, 6),
     };
     let own_path = path.clone();
@@ -119,6 +119,8 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
     let is_group = Memo::new(move |_| {
         lock.read().as_ref().is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
     });
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let no_holder = move || if has_evidence.get() { "No holder" } else { "Holder unknown" };
     let limit = move || if all.get() { usize::MAX } else { INITIAL_MEMBERS };
     let rows = move |members: Memo<Vec<Member>>| {
         let paths =
@@ -144,14 +146,14 @@ fn member_list(view: ViewHandle, lock: Memo<Option<Lock>>, findings: Memo<Vec<Fi
     view! {
         <ol class="member-list" aria-label="Holders and waiters, in order" data-testid="chain">
             {dynamic(move || (holders.with(Vec::is_empty) && !is_group.get()).then(|| view! {
-                <li class="member-row"><span class="marker none" aria-hidden="true"></span><span class="quiet">"No holder"</span></li>
+                <li class="member-row"><span class="marker none" aria-hidden="true"></span><span class="quiet">{dynamic(no_holder)}</span></li>
             }))}
             {rows(holders)}
             {dynamic(move || more(holders, held_by, if is_group.get() { "marker present" } else { "marker holds" }))}
             {rows(waiters)}
             {dynamic(move || more(waiters, blocked, "marker waits"))}
         </ol>
-        {dynamic(move || (blocked.get() == 0 && !is_group.get()).then(|| footnote("No waiters")))}
+        {dynamic(move || (blocked.get() == 0 && !is_group.get()).then(|| absence_note("No waiters")))}
     }
 }
 

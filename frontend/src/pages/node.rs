@@ -16,8 +16,8 @@ pub(crate) use self::export::export_dialog;
 use crate::api::ApiError;
 use crate::browser::latest_response;
 use crate::components::{
-    CopyButton, Icon, age, command_line_copies, dynamic, empty_state, error_state, loading_state, local_time,
-    path_links, section,
+    CopyButton, Icon, absence_state, age, command_line_copies, dynamic, error_state, loading_state,
+    local_time, path_links, section,
 };
 use crate::format::{format_number, format_size};
 use crate::pages::events;
@@ -66,7 +66,7 @@ pub(crate) fn node_panel(
     let load_rest = Callback::new(move |()| max_bytes.set(api::MAX_DATA_BYTES));
     let body = move || match state.get() {
         None => loading_state(view, 8),
-        Some(false) => empty_state(Icon::TREE, "Znode not found", text::NO_NODE_BODY),
+        Some(false) => absence_state(Icon::TREE, "Znode not found", text::NO_NODE_BODY),
         Some(true) => view! {
             {dynamic(move || node.read().as_ref().map(|node| recognised_links(router, node)))}
             {children_table(directory.clone())}

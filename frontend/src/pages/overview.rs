@@ -5,7 +5,7 @@ use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{Finding, Queue, Severity, View, ZnodePath};
 
 use crate::components::{
-    Icon, dynamic, footnote, icon, keyed_rows, latest, level_class, level_mark, level_of, loading_state,
+    Icon, absence_note, dynamic, icon, keyed_rows, latest, level_class, level_mark, level_of, loading_state,
     path_text, section, text_of, when, worst_level,
 };
 use crate::format::{Level, format_number, format_rate};
@@ -14,7 +14,7 @@ use crate::pages::deadlocks::deadlock_list;
 use crate::pages::findings::{finding_row, findings_route};
 use crate::pages::{depth_trend, events, oldest_item_age};
 use crate::router::{Page, Route, Router};
-use crate::state::use_view;
+use crate::state::{ClusterState, use_view};
 use crate::text;
 
 #[component]
@@ -76,6 +76,12 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
         add_problem(level_of(count.severity), findings_route(router, &count.code), label);
     }
     let no_problems = summary.deadlocks.is_empty() && summary.finding_counts.is_empty();
+    let has_evidence = expect_context::<ClusterState>().has_evidence.get();
+    let verdict = if has_evidence {
+        no_problems.then_some((Icon::CHECK, "No problems found"))
+    } else {
+        Some((Icon::WARN, "Current problems are unknown"))
+    };
     let counts = [
         text::many(u64::from(summary.locks), "lock", "locks"),
         text::clients_wait(summary.blocked),
@@ -84,9 +90,9 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
     ];
     view! {
         {problems}
-        {no_problems.then(|| view! { <span class="soft no-problems">{icon(Icon::CHECK)} "No problems found"</span> })}
+        {verdict.map(|(symbol, label)| view! { <span class="soft no-problems">{icon(symbol)} {label}</span> })}
         <span class="spacer"></span>
-        <span class="dots quiet num">{counts.map(|label| view! { <span>{label}</span> })}</span>
+        {has_evidence.then(|| view! { <span class="dots quiet num">{counts.map(|label| view! { <span>{label}</span> })}</span> })}
     }
 }
 
@@ -118,7 +124,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
                 <thead><tr>{COLUMNS.map(title).into_iter().collect_view()}</tr></thead>
                 <tbody>{keyed_rows(move || paths.get(), move |path, _| queue_row(summary, path))}</tbody>
             </table>
-            {dynamic(move || is_empty.get().then(|| footnote("No queues found")))}
+            {dynamic(move || is_empty.get().then(|| absence_note("No queues found")))}
         </section>
     }
     .into_any()

@@ -14,8 +14,8 @@ use zooscope_protocol::{
 
 use crate::browser::has_modifier;
 use crate::components::{
-    FilterField, Icon, ListHandle, REPLAY, REQUEUE, age, countdown, detection_note, dynamic, elapsed,
-    empty_state, error_state, figure, finding_list, icon, item_button, latest, level_mark, level_of,
+    FilterField, Icon, ListHandle, REPLAY, REQUEUE, absence_state, age, countdown, detection_note, dynamic,
+    elapsed, empty_state, error_state, figure, finding_list, icon, item_button, latest, level_mark, level_of,
     loading_state, local_and_utc, name_text, no_matches, path_links, path_suffix, protection_note,
     recipe_disabled_reason, recipe_facts, text_of,
 };
@@ -83,16 +83,16 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         (view.is_ready(), queue.with(Option::is_some), rows)
     });
     let list = move || match state.get() {
-        (true, false, _) => empty_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY),
+        (true, false, _) => absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY),
         (true, true, (true, true, _)) => no_matches(FILTER_KEY),
         (true, true, (true, false, _)) if is_past.get() => {
             empty_state(Icon::HISTORY, "Items are not recorded", text::ITEMS_NOT_RECORDED)
         }
         (true, true, (true, false, true)) => {
-            empty_state(Icon::QUEUE, "No dead letters", text::NO_DEAD_LETTERS_BODY)
+            absence_state(Icon::QUEUE, "No dead letters", text::NO_DEAD_LETTERS_BODY)
         }
         (true, true, (true, false, false)) => {
-            empty_state(Icon::QUEUE, "The queue is empty", "Consumers have taken every item.")
+            absence_state(Icon::QUEUE, "The queue is empty", "Consumers have taken every item.")
         }
         (true, true, (false, _, is_dead_letter_queue)) => {
             let head = head(context, keys, is_dead_letter_queue);

@@ -6,8 +6,8 @@ use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, age, dynamic, empty_state, focus_next_row, path_text, skeleton,
-    slice_rows, virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, absence_state, age, dynamic, focus_next_row, path_text,
+    skeleton, slice_rows, virtual_rows,
 };
 use crate::format::format_size;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
@@ -72,7 +72,7 @@ pub(crate) fn Search() -> impl IntoView {
         State::Searching => skeleton(12),
         State::NoMatch => {
             let searched = found.with_untracked(text::search_progress);
-            view! { {empty_state(Icon::SEARCH, "No results", searched)} {terms()} }.into_any()
+            view! { {absence_state(Icon::SEARCH, "No results", searched)} {terms()} }.into_any()
         }
         State::Rows => {
             let kind = ListKind { role: "grid", class: "t-search", label: "Matches", one_line: false };

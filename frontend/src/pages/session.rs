@@ -5,7 +5,7 @@ use zooscope_protocol::view::{LockMembership, SessionDetail};
 use zooscope_protocol::{ClientInfo, Session, SessionId, SessionSource, SourceKind, View, ZnodePath};
 
 use crate::components::{
-    CopyButton, Icon, dynamic, elapsed, empty_state, error_state, evict_button, figure, footnote, icon,
+    CopyButton, Icon, absence_note, absence_state, dynamic, elapsed, error_state, evict_button, figure, icon,
     keyed_rows, latest, level_mark, loading_state, path_text, release_membership, section, session_expiry,
     show_more, text_of,
 };
@@ -32,7 +32,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
     let state = Memo::new(move |_| (view.is_ready(), session.with(Option::is_some)));
     let body = move || match state.get() {
         (false, _) => loading_state(view, 8),
-        (true, false) => empty_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY),
+        (true, false) => absence_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY),
         (true, true) => view! {
             {session_figures(session)}
             {membership_section("Held locks", "No locks held.", holds, Some(session_id))}
@@ -143,7 +143,7 @@ fn membership_section(
     let is_empty = move || memberships.read().is_empty();
     let list = view! {
         <ul class="lines">{keyed_rows(keys, move |key, _| row(key))}</ul>
-        {dynamic(move || is_empty().then(|| footnote(empty_text)))}
+        {dynamic(move || is_empty().then(|| absence_note(empty_text)))}
     };
     section(title, button, list)
 }

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::view::SessionList;
 use zooscope_protocol::{Session, View, ZnodePath};
 
-use crate::components::{Icon, dynamic, empty_state, highlighted, path_text, session_expiry, text_of};
+use crate::components::{Icon, absence_state, dynamic, highlighted, path_text, session_expiry, text_of};
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
 use crate::pages::list::{Column, List, Row, list_page, use_list};
 use crate::pages::session::{data_sources, session_page};
@@ -88,7 +88,7 @@ pub(crate) fn Sessions() -> impl IntoView {
         page: Page::Session,
         row_class: |_| "",
         empty_state: || {
-            empty_state(Icon::SESSIONS, "No sessions with ephemeral znodes", text::NO_SESSIONS_BODY)
+            absence_state(Icon::SESSIONS, "No sessions with ephemeral znodes", text::NO_SESSIONS_BODY)
         },
     };
     let notes = dynamic(move || sources.read().as_ref().map(|sources| data_sources(sources)));

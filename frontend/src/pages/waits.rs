@@ -5,7 +5,7 @@ use zooscope_protocol::view::{WaitEdge, WaitGraph};
 use zooscope_protocol::{SessionId, View};
 
 use crate::components::{
-    Icon, ListHandle, dynamic, elapsed, empty_state, latest, loading_state, path_text, rows_box,
+    Icon, ListHandle, absence_state, dynamic, elapsed, latest, loading_state, path_text, rows_box,
 };
 use crate::format::format_number;
 use crate::pages::deadlocks::{deadlock_list, session_cell};
@@ -32,7 +32,7 @@ pub(crate) fn Waits() -> impl IntoView {
     };
     let body = move || match state.get() {
         (false, _) => loading_state(view, 10),
-        (true, true) => empty_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY),
+        (true, true) => absence_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY),
         (true, false) => view! {
             {deadlock_list(deadlocks, false)}
             {graph::wait_graph_view(waits, selected)}

@@ -14,6 +14,8 @@ pub(crate) struct ClusterState {
     pub(crate) info: Memo<Option<ClusterInfo>>,
     /// Whether the mirror has no tree yet.
     pub(crate) unavailable: Memo<bool>,
+    /// Whether the page shows live or recorded data. Only then may it say that something does not exist.
+    pub(crate) has_evidence: Memo<bool>,
     /// Why actions are disabled; `None` if they are enabled.
     pub(crate) disabled_reason: Memo<Option<String>>,
     permissions: Permissions,
@@ -38,15 +40,17 @@ impl ClusterState {
             }
         });
         let unavailable = Memo::new(move |_| {
-            matches!(
-                status.get(),
-                ConnectionStatus::ConnectingToZooKeeper
-                    | ConnectionStatus::Scanning(..)
-                    | ConnectionStatus::Failed(_)
-            )
+            let has_tree = matches!(
+                info.read().as_ref().map(|info| info.status),
+                Some(ClusterStatus::Live | ClusterStatus::Stale | ClusterStatus::ReadOnly)
+            );
+            !has_tree && history.moment().is_none()
+        });
+        let has_evidence = Memo::new(move |_| {
+            matches!(status.get(), ConnectionStatus::Live(_) | ConnectionStatus::Past { in_gap: false })
         });
         provide_context(ClusterUnavailable(unavailable));
-        Self { status, info, unavailable, disabled_reason, permissions: expect_context() }
+        Self { status, info, unavailable, has_evidence, disabled_reason, permissions: expect_context() }
     }
 
     /// Why the user cannot execute this action now. Reactive.
@@ -55,13 +59,7 @@ impl ClusterState {
     }
 
     pub(crate) fn is_stale(self) -> bool {
-        matches!(
-            self.status.get(),
-            ConnectionStatus::Offline
-                | ConnectionStatus::Disconnected(_)
-                | ConnectionStatus::Stale(_)
-                | ConnectionStatus::Past { in_gap: true }
-        )
+        !self.has_evidence.get() && !self.unavailable.get()
     }
 }
 
@@ -82,7 +80,9 @@ fn connection_status(
         return ConnectionStatus::Past { in_gap: history.gap_at(moment).is_some() };
     }
     let Some(info) = info else { return ConnectionStatus::Connecting };
-    let age = stream.heartbeat(name).and_then(|heartbeat| heartbeat.stale_ms);
+    let stale_ms = stream.heartbeat(name).and_then(|heartbeat| heartbeat.stale_ms);
+    // The data also ages while the console is silent.
+    let age = stale_ms.map(|stale_ms| stale_ms + stream.ms_since_heartbeat());
     match info.status {
         ClusterStatus::Connecting => ConnectionStatus::ConnectingToZooKeeper,
         ClusterStatus::Scanning => ConnectionStatus::Scanning(info.znodes, info.expected),

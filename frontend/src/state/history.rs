@@ -41,6 +41,8 @@ pub(crate) struct History {
     /// The grouping of the map's rows.
     pub(crate) by: Memo<ContentionBy>,
     pub(crate) map: RwSignal<Option<ContentionMap>>,
+    /// The gaps of the recording. The map may have more, because it is saved separately.
+    recording_gaps: RwSignal<Vec<RecordingGap>>,
     /// The incidents in the range of the map.
     pub(crate) incidents: RwSignal<Vec<Incident>>,
     /// Why there is no map.
@@ -59,7 +61,17 @@ impl History {
             TimeRange::following(before, at, span.get(), now)
         });
         let (map, incidents) = (RwSignal::new(None), RwSignal::new(Vec::new()));
-        let history = Self { router, clock, toasts, range, by, map, incidents, error: RwSignal::new(None) };
+        let history = Self {
+            router,
+            clock,
+            toasts,
+            range,
+            by,
+            map,
+            incidents,
+            recording_gaps: RwSignal::new(Vec::new()),
+            error: RwSignal::new(None),
+        };
         let request = Memo::new(move |_| {
             let route = router.route()?;
             let is_shown = route.page == Page::Overview || route.moment().is_some();
@@ -93,11 +105,15 @@ impl History {
             match map {
                 Ok(mut map) => {
                     // Without a recording, an empty column does not mean that no client waited.
-                    let start = period.map_or(Some(map.from), |period| period.since);
+                    let (start, mut gaps) = period
+                        .map_or((Some(map.from), map.gaps.clone()), |period| (period.since, period.gaps));
                     if start.is_none_or(|start| start > map.from) {
                         let cause = text::NOTHING_RECORDED.to_owned();
-                        map.gaps.insert(0, RecordingGap { since: map.from, until: start, cause });
+                        let before_start = RecordingGap { since: map.from, until: start, cause };
+                        gaps.insert(0, before_start.clone());
+                        map.gaps.insert(0, before_start);
                     }
+                    self.recording_gaps.set(gaps);
                     self.error.set(None);
                     self.map.set(Some(map));
                 }
@@ -127,8 +143,7 @@ impl History {
 
     /// Reactive.
     pub(crate) fn gap_at(self, at: Timestamp) -> Option<RecordingGap> {
-        let is_in = |gap: &RecordingGap| gap.since <= at && gap.until.is_none_or(|until| at < until);
-        self.gaps().into_iter().find(is_in)
+        self.recording_gaps.get().into_iter().find(|gap| gap.contains(at))
     }
 
     /// One row of the map. Reactive.

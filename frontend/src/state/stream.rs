@@ -162,6 +162,11 @@ impl Stream {
         self.heartbeats.with(|(_, received_at)| u64::try_from(browser_time_ms() - received_at).unwrap_or(0))
     }
 
+    /// By the server's clock. Reactive.
+    pub(crate) fn last_heartbeat(self) -> Timestamp {
+        Timestamp(self.heartbeats.with(|(_, received_at)| *received_at) + self.clock.skew())
+    }
+
     pub(crate) fn revision(self, cluster: &str) -> RevisionId {
         self.heartbeat(cluster).map(|heartbeat| heartbeat.revision).unwrap_or_default()
     }

@@ -1,0 +1,76 @@
+//! The banner that every page shows while the browser or the console has no live data.
+
+use leptos::prelude::*;
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp};
+
+use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose};
+use crate::state::{ClusterState, ConnectionState, Stream};
+use crate::text;
+
+/// A connection that is made within this time is no outage.
+const GRACE_PERIOD_MS: u64 = 2_000;
+
+#[derive(Clone, Debug, PartialEq)]
+struct Outage {
+    title: &'static str,
+    address: String,
+    cause: String,
+    since: Timestamp,
+}
+
+#[component]
+pub(crate) fn OutageBanner() -> impl IntoView {
+    let (stream, cluster) = (expect_context::<Stream>(), expect_context::<ClusterState>());
+    let outage = Memo::new(move |_| match stream.connection.get() {
+        ConnectionState::Offline => console_outage(stream, "This browser is offline", text::OFFLINE_CAUSE),
+        ConnectionState::Lost => console_outage(stream, "The console is unreachable", text::LOST_CAUSE),
+        ConnectionState::Connecting => None,
+        ConnectionState::Open => zookeeper_outage(cluster.info.read().as_ref()?, stream.clock.present()),
+    });
+    // Screen readers announce the title again whenever it is redrawn.
+    let title = Memo::new(move |_| outage.read().as_ref().map(|outage| outage.title));
+
+    let details = move || {
+        let Outage { address, cause, since, .. } = outage.get()?;
+        let last_known = (!cluster.unavailable.get()).then_some(text::LAST_KNOWN_STATE);
+        Some(view! {
+            " · " <span class="mono">{address}</span>
+            " · since " <time class="num" title=local_and_utc(since)>{local_seconds(since)}</time> " (" {age(since)} ")"
+            <span class="banner-cause">{prose(&cause)} " " {last_known}</span>
+        })
+    };
+    dynamic(move || {
+        title.get().map(|title| {
+            view! {
+                <section class="page-banner outage" aria-label="Outage" data-testid="outage">
+                    {icon(Icon::CRITICAL)}
+                    <p class="grow"><span class="strong" role="alert">{title}</span> {dynamic(details)}</p>
+                </section>
+            }
+        })
+    })
+}
+
+fn console_outage(stream: Stream, title: &'static str, cause: &str) -> Option<Outage> {
+    (stream.ms_since_heartbeat() >= GRACE_PERIOD_MS).then(|| Outage {
+        title,
+        address: window().location().host().unwrap_or_default(),
+        cause: cause.to_owned(),
+        since: stream.last_heartbeat(),
+    })
+}
+
+fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
+    let is_first_attempt = info.error.is_none() && info.since.millis_until(now) < GRACE_PERIOD_MS;
+    let (title, usual_cause) = match info.status {
+        ClusterStatus::Live | ClusterStatus::Scanning => return None,
+        ClusterStatus::Connecting if is_first_attempt => return None,
+        ClusterStatus::Connecting | ClusterStatus::Failed => {
+            ("Cannot connect to ZooKeeper", text::NO_ANSWER_CAUSE)
+        }
+        ClusterStatus::Stale => ("No live data from ZooKeeper", text::NO_ANSWER_CAUSE),
+        ClusterStatus::ReadOnly => ("ZooKeeper is read-only", text::READ_ONLY_CAUSE),
+    };
+    let cause = text::sentence(info.error.as_deref().unwrap_or(usual_cause));
+    Some(Outage { title, address: info.connect.clone(), cause, since: info.since })
+}
