@@ -21,6 +21,7 @@ mod items;
 mod keyboard;
 mod late_responses;
 mod locks;
+mod outages;
 mod overview;
 mod queues;
 mod recipes;

@@ -50,3 +50,11 @@ pub async fn hold_lock(client: &Client) -> String {
     client.create(&holder, b"", &EPHEMERAL).await.unwrap();
     holder
 }
+
+/// The first client holds the lock, and the second one waits.
+pub async fn block_lock(clients: &[Client; 2], lock: &str) {
+    zookeeper::put(&clients[0], lock, b"").await;
+    for (number, client) in clients.iter().enumerate() {
+        client.create(&format!("{lock}/{}", kazoo_contender(number)), b"", &EPHEMERAL).await.unwrap();
+    }
+}

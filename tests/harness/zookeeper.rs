@@ -48,6 +48,15 @@ pub async fn start(options: Options) -> PrivateZooKeeper {
     require(PrivateZooKeeper::start(options).await)
 }
 
+/// Options for a server that serves reads without a quorum. ZooKeeper 3.9 then accepts only local sessions.
+pub fn with_read_only_mode(mut options: Options) -> Options {
+    options.java.push("-Dreadonlymode.enabled=true".to_owned());
+    options
+        .extra
+        .extend(["localSessionsEnabled=true", "localSessionsUpgradingEnabled=true"].map(str::to_owned));
+    options
+}
+
 pub async fn client(connect: &str) -> Client {
     Client::connector()
         .with_session_timeout(SESSION_TIMEOUT)

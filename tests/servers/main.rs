@@ -2,4 +2,5 @@
 
 mod disconnected_consumer;
 mod members;
+mod read_only;
 mod sessions;

@@ -1,0 +1,127 @@
+//! Without live data, every page shows a banner and none says that all is well.
+
+use harness::browser::Browser;
+use harness::console::{CLUSTER, NO_ZOOKEEPER};
+use harness::service::unused_port;
+use harness::zookeeper::{self, Options};
+use harness::{Console, Fixture};
+
+use crate::helpers::{open_screen, wait_until_live};
+
+const BANNER: &str = "[data-testid=outage]";
+
+/// Pages of an empty cluster, and what each says while it is live.
+const CLAIMS: [(&str, &str); 13] = [
+    ("overview", "No problems found"),
+    ("locks", "No locks in use"),
+    ("locks?q=x", "No results"),
+    ("lock?path=/x", "No lock at this path"),
+    ("queues", "No queues found"),
+    ("queue?path=/x", "No queue at this path"),
+    ("waits", "No waiting clients"),
+    ("sessions", "No sessions with"),
+    ("findings", "No problems found"),
+    ("incidents", "No incidents"),
+    ("tree?path=/x", "Znode not found"),
+    ("search?q=nowhere", "No results"),
+    ("events?q=path:/x", "No results"),
+];
+
+/// Navigates without loading the site again, which is impossible while the console is down.
+async fn navigate(browser: &Browser, console: &Console, screen: &str) {
+    let url = console.url(&format!("/c/{CLUSTER}/{screen}"));
+    browser
+        .script(&format!(
+            "history.pushState(null, '', {url:?}); dispatchEvent(new PopStateEvent('popstate'))"
+        ))
+        .await;
+}
+
+async fn assert_no_claim(browser: &Browser, screen: &str) {
+    let text = browser.text(".app").await;
+    let others = ["No lock is held", "No events", "0 locks", "live ·"];
+    for claim in CLAIMS.iter().map(|(_, claim)| claim).chain(&others) {
+        assert!(!text.contains(claim), "{screen} says {claim:?}: {text}");
+    }
+}
+
+#[tokio::test]
+async fn outage_replaces_every_claim_with_a_banner() {
+    let (mut fixture, proxy) = Fixture::start_behind_proxy("").await;
+    let browser = Browser::start().await;
+    let console = &mut fixture.console;
+    open_screen(&browser, console, "overview").await;
+    for (screen, claim) in CLAIMS {
+        navigate(&browser, console, screen).await;
+        browser.wait_for_text("main", claim).await;
+    }
+    assert_eq!(browser.count(BANNER).await, 0);
+
+    proxy.cut();
+    browser
+        .wait_for_texts(
+            BANNER,
+            &["No live data from ZooKeeper", &proxy.connect(), "since 2", "last known state"],
+        )
+        .await;
+    for (screen, _) in CLAIMS {
+        navigate(&browser, console, screen).await;
+        browser
+            .wait_for_text("main", if screen == "overview" { "problems are unknown" } else { "No live data" })
+            .await;
+        assert_no_claim(&browser, screen).await;
+    }
+    for (screen, title) in [("audit", "Audit"), ("approvals", "Approvals"), ("recipes", "Recipes")] {
+        navigate(&browser, console, screen).await;
+        browser.wait_for_text("main h1", title).await;
+        assert_eq!(browser.count(BANNER).await, 1, "{screen}");
+    }
+
+    navigate(&browser, console, "overview").await;
+    proxy.heal();
+    wait_until_live(&browser).await;
+    browser.wait_until_gone(BANNER).await;
+    browser.wait_for_text("main", "No problems found").await;
+
+    console.kill();
+    browser.wait_for_text(BANNER, "The console is unreachable").await;
+    assert_no_claim(&browser, "overview").await;
+    // The browser logs each failed connection until the console is back.
+    console.restart().await;
+    wait_until_live(&browser).await;
+    browser.clear_console_errors().await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn wrong_address_shows_its_cause() {
+    let browser = Browser::start().await;
+    let console = Console::start(NO_ZOOKEEPER).await;
+    browser.open(&console.url(&format!("/c/{CLUSTER}/overview"))).await;
+    let banner =
+        browser.wait_for_texts(BANNER, &["Cannot connect to ZooKeeper", NO_ZOOKEEPER, "No server of"]).await;
+    assert!(!banner.contains("last known state"), "{banner}");
+
+    for (screen, _) in CLAIMS {
+        navigate(&browser, &console, screen).await;
+        browser.wait_for_text("main", "Connecting to ZooKeeper").await;
+        assert_no_claim(&browser, screen).await;
+    }
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn read_only_server_is_an_outage() {
+    // One server of three never gets a quorum.
+    let member = |id| format!("server.{id}=127.0.0.1:{}:{}", unused_port(), unused_port());
+    let options = Options { extra: (1..=3).map(member).collect(), my_id: Some(1), ..zookeeper::options() };
+    let server = zookeeper::start(zookeeper::with_read_only_mode(options)).await;
+    let console = Console::start(&server.connect()).await;
+    let browser = Browser::start().await;
+
+    browser.open(&console.url(&format!("/c/{CLUSTER}/overview"))).await;
+    browser.wait_for_texts(BANNER, &["ZooKeeper is read-only", &server.connect(), "quorum"]).await;
+    browser.wait_for_text("main", "problems are unknown").await;
+    assert_no_claim(&browser, "overview").await;
+    browser.close().await;
+}
