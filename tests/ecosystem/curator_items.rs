@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use harness::queue_fixture::count_items;
-use harness::queue_fixture::{dead_letter_action, requeue_action};
+use harness::queue_fixture::{count_items, dead_letter_action, requeue_action};
 use harness::waits::wait_for_finding;
 use harness::zookeeper::options;
 use harness::{Fixture, TIMEOUT, eventually};

@@ -13,6 +13,8 @@
 //! | `release` *object* | `released`, or `error` with the library's exception |
 //! | `turns` *object*, `hold_ms`, `rest_ms` | acquires and releases until `settle` |
 //! | `settle` | stops `turns`; each object stays in its current state |
+//! | `work` *name*, `server`, `path`, `login`, `private`, `hold_ms`, `seed` | starts a client that takes turns at a mutex for ever |
+//! | `log` | the `turns` of all `work` clients, with znode names and times |
 //! | `report` | for each object `client`, `session`, `state` ([`ObjectState`]) and `holds` |
 //! | `describe` *object* | what the library reports: `contenders`, `members`, `leader`, `length`, `value` … |
 //! | `put`, `take`, `finish`, `give_back`, `length`, `shards` *queue* | queues |

@@ -9,6 +9,7 @@ import time
 
 from kazoo.client import KazooClient
 
+import kazoo_worker
 from kazoo_recipes import KINDS, SETTLED
 
 logging.disable(logging.CRITICAL)
@@ -59,6 +60,11 @@ def execute(command):
         client = command["client"]
         OBJECTS[command["object"]] = KINDS[command["kind"]](CLIENTS[client], client, command)
         return {}
+    if verb == "work":
+        kazoo_worker.start(command)
+        return {}
+    if verb == "log":
+        return {"turns": list(kazoo_worker.TURNS)}
     if verb == "settle":
         SETTLED.set()
         return {}

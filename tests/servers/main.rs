@@ -1,6 +1,8 @@
 //! `make test-servers`: ensembles, other ZooKeeper versions, and optional parts of the server such as the AdminServer.
 
+mod campaign;
 mod disconnected_consumer;
 mod members;
 mod read_only;
 mod sessions;
+mod versions;

@@ -131,7 +131,7 @@ async fn ipv6_server_reports_client_address() {
 }
 
 /// First with the AdminServer, then without.
-async fn assert_sources_match_socket(options: Options) {
+pub(crate) async fn assert_sources_match_socket(options: Options) {
     let zookeeper = zookeeper::start(Options { admin_server: true, ..options }).await;
     wait_for_admin_server(&zookeeper).await;
     let by_admin = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;

@@ -78,6 +78,8 @@ public final class CuratorPeer {
                 curator.close();
             }
             case "create" -> create(command);
+            case "work" -> Recipe.daemon(new Worker(command)).start();
+            case "log" -> Worker.writeLog(reply.putArray("turns"));
             case "settle" -> Recipe.settled = true;
             case "report" -> {
                 ObjectNode objects = reply.putObject("objects");

@@ -1,0 +1,111 @@
+//! Random faults of an ensemble.
+
+use std::hash::{DefaultHasher, Hasher as _};
+use std::ops::Range;
+use std::time::Duration;
+
+use harness::ensemble::Ensemble;
+use harness::{print_line, zookeeper};
+use zookeeper_client::{Acls, Error};
+
+use super::{LOCKS, LOGIN};
+
+/// The longest faults outlast the clients' sessions of ten seconds.
+const DURATION_MS: Range<usize> = 5_000..12_000;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Fault {
+    LeaderKilled,
+    ServerPaused,
+    FollowerCutOff,
+    QuorumLost,
+    AclsTightened,
+}
+
+/// A seed repeats the choices, but not the timing or the result of an election.
+#[derive(Debug)]
+pub(super) struct Random(DefaultHasher);
+
+impl Random {
+    pub(super) fn new(seed: u32) -> Self {
+        let mut hasher = DefaultHasher::new();
+        hasher.write_u32(seed);
+        Self(hasher)
+    }
+
+    pub(super) fn pick(&mut self, range: Range<usize>) -> usize {
+        self.0.write_u8(1);
+        range.start + self.0.finish() as usize % range.len()
+    }
+}
+
+impl Fault {
+    pub(super) const ALL: [Self; 5] =
+        [Self::LeaderKilled, Self::ServerPaused, Self::FollowerCutOff, Self::QuorumLost, Self::AclsTightened];
+
+    /// Causes the fault, ends it after a random time, and waits until all servers serve. `own` is the console's server.
+    pub(super) async fn happen(self, ensemble: &mut Ensemble, own: usize, random: &mut Random) {
+        let (followers, leader) = (ensemble.followers().await, ensemble.leader().await);
+        let duration = Duration::from_millis(random.pick(DURATION_MS) as u64);
+        let last = async |target: String| {
+            print_line(&format!("{} {self:?} for {duration:?}: {target}", zooscope::clock::now()));
+            tokio::time::sleep(duration).await;
+        };
+        let servers =
+            |indexes: &[usize]| format!("servers {indexes:?}; {leader} leads, the console uses {own}");
+
+        match self {
+            Self::LeaderKilled => {
+                ensemble.kill(leader);
+                last(servers(&[leader])).await;
+                ensemble.restart(leader).await;
+            }
+            Self::ServerPaused => {
+                let server = random.pick(0..3);
+                ensemble.pause(server);
+                last(servers(&[server])).await;
+                ensemble.resume(server);
+            }
+            Self::FollowerCutOff => {
+                // The console's own server is the hardest case.
+                let other = followers[random.pick(0..2)];
+                let follower = if followers.contains(&own) { own } else { other };
+                ensemble.cut_off(follower);
+                last(servers(&[follower])).await;
+                ensemble.heal();
+            }
+            Self::QuorumLost => {
+                let survivor = random.pick(0..3);
+                let killed = [(survivor + 1) % 3, (survivor + 2) % 3];
+                killed.iter().for_each(|server| ensemble.kill(*server));
+                last(servers(&killed)).await;
+                for server in killed {
+                    ensemble.restart(server).await;
+                }
+            }
+            Self::AclsTightened => {
+                let count = hide_members(&ensemble.servers[leader].connect()).await;
+                last(format!("{count} holders and waiters")).await;
+            }
+        }
+        ensemble.followers().await;
+    }
+}
+
+/// Makes the current members of all locks private. Returns their number.
+async fn hide_members(connect: &str) -> usize {
+    let client = zookeeper::client(connect).await;
+    client.auth("digest", LOGIN.as_bytes()).await.unwrap();
+
+    let mut count = 0;
+    for lock in &LOCKS {
+        for name in client.list_children(lock.path).await.unwrap() {
+            match client.set_acl(&format!("{}/{name}", lock.path), &Acls::creator_all(), None).await {
+                Ok(_) => count += 1,
+                Err(Error::NoNode) => {}
+                Err(error) => panic!("{name}: {error}"),
+            }
+        }
+    }
+    count
+}
