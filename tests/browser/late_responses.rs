@@ -72,13 +72,13 @@ async fn recipe_is_removed_after_leaving_the_page() {
 
 #[tokio::test]
 async fn cancelled_release_ignores_a_late_step_up() {
-    let rules = "[[policy]]\npath = '/**'\nrequire = { step_up = '10s' }\n";
+    let rules = "[[policy]]\npath = '/**'\nrequire = { step_up = '4s' }\n";
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     kazoo.hold_lock("worker", "/lock").await;
     open_as(&browser, &fixture.console, "ann", "lock?path=/lock").await;
-    let sign_in_is_old = tokio::time::sleep(Duration::from_secs(11));
+    let sign_in_is_old = tokio::time::sleep(Duration::from_secs(5));
     browser.click_selector(RELEASE_BUTTON).await;
     browser.fill("plan-reason", "the worker hangs").await;
     browser.fill("plan-confirm", "lock").await;

@@ -68,7 +68,7 @@ async fn session_id(browser: &Browser) -> Secret {
 
 #[tokio::test]
 async fn browser_keeps_no_secrets() {
-    let rules = "[[policy]]\npath = '/pay/**'\nrequire = { step_up = '10s' }\n";
+    let rules = "[[policy]]\npath = '/pay/**'\nrequire = { step_up = '4s' }\n";
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
     let options = BrowserOptions { record_network: true, ..BrowserOptions::default() };
@@ -94,7 +94,7 @@ async fn browser_keeps_no_secrets() {
     assert_no_leak(&browser, &mut events, &mut log, &secrets, "signed in").await;
 
     // Entering the password again changes the session id.
-    tokio::time::sleep(std::time::Duration::from_secs(11)).await;
+    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
     browser.click_selector(RELEASE_BUTTON).await;
     browser.fill("plan-reason", "it hangs").await;
     browser.fill("plan-confirm", "lock").await;

@@ -151,7 +151,7 @@ async fn freeze_disables_actions_for_all_users() {
 
 #[tokio::test]
 pub(crate) async fn plan_asks_for_ticket_and_password() {
-    let rules = "[[policy]]\npath = '/pay/**'\nrequire = { ticket = 'INC-*', step_up = '10s' }\n";
+    let rules = "[[policy]]\npath = '/pay/**'\nrequire = { ticket = 'INC-*', step_up = '4s' }\n";
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
@@ -172,7 +172,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     browser.fill("plan-ticket", "INC-7").await;
 
     // Wait until the sign-in is older than the policy allows.
-    tokio::time::sleep(std::time::Duration::from_secs(11).saturating_sub(signed_in.elapsed())).await;
+    tokio::time::sleep(std::time::Duration::from_secs(5).saturating_sub(signed_in.elapsed())).await;
     browser.click("plan-execute").await;
     browser.find_id("plan-prove").await;
     browser.fill("prove-password", "not it").await;

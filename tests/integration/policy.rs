@@ -264,14 +264,14 @@ async fn freeze_survives_restart() {
 
 #[tokio::test]
 async fn old_sign_in_requires_step_up() {
-    let rules = "[[policy]]\npath = '/up/**'\nrequire = { step_up = '10s' }\n";
+    let rules = "[[policy]]\npath = '/up/**'\nrequire = { step_up = '3s' }\n";
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
     let ann = fixture.console.sign_in("ann").await;
     let action = hold_lock(&kazoo, &ann, "/up/lock").await;
     let plan = plan_with_requirements(&ann, &action).await;
-    assert_eq!(plan.requirements.step_up_ms, Some(10_000));
-    tokio::time::sleep(Duration::from_secs(11)).await;
+    assert_eq!(plan.requirements.step_up_ms, Some(3_000));
+    tokio::time::sleep(Duration::from_millis(3_100)).await;
     let body = confirmation(&plan.plan.confirm.expected, "up-1");
     assert_eq!(execution_error(&ann, &plan.plan, &body).await, RefusalCode::StepUp);
     let reply = ann.post("/session/step-up", &json!({"password": harness::user::PASSWORD})).await;

@@ -142,9 +142,9 @@ fn parse_requirements(key: &str, require: RequireTable, mode: AuthMode) -> Resul
         return invalid(key, why);
     }
     let parse_step_up = |text: String| {
-        let time = parse_duration(&text).filter(|time| *time >= Duration::from_secs(10));
+        let time = parse_duration(&text).filter(|time| *time >= Duration::from_secs(3));
         time.ok_or_else(|| {
-            Error::value(key, format!("`step_up` must be a time of at least 10s, such as 5m, not `{text}`"))
+            Error::value(key, format!("`step_up` must be a time of at least 3s, such as 5m, not `{text}`"))
         })
     };
     let step_up = require.step_up.map(parse_step_up).transpose()?;
