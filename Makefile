@@ -66,7 +66,8 @@ dist:
 # `make test-packages` packs the debug build, to save time. This runs the same tests on the real packages.
 test-dist: dist
 	.ci/install packages
-	ZOOSCOPE_DIST=$(CARGO_TARGET_DIR)/dist cargo test --locked --test packages -- --nocapture
+	ZOOSCOPE_DIST=$(CARGO_TARGET_DIR)/dist ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/$(STATIC)/release/zooscope \
+		cargo test --locked --test packages -- --nocapture
 
 # Longer runs of the randomised tests. The crash tests need a debug build, because release builds contain no failpoints.
 SOAK := ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo test --locked
@@ -75,10 +76,9 @@ soak:
 	PROPTEST_CASES=2000 cargo test --locked --test it
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_RACES=1000 ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 \
-		ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 \
-		$(SOAK) --test campaigns -- churn:: race:: history:: --nocapture --test-threads=1
-	ZOOSCOPE_KILLS=20 ZOOSCOPE_SUBTREE=100000 \
-		$(SOAK) --test integration -- killed_server large_subtree --nocapture --test-threads=1
+		ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 ZOOSCOPE_SUBTREE=100000 \
+		$(SOAK) --test campaigns -- churn:: race:: history:: large_subtree:: --nocapture --test-threads=1
+	ZOOSCOPE_KILLS=20 $(SOAK) --test integration -- killed_server --nocapture
 	ZOOSCOPE_API_EXAMPLES=100 $(SOAK) --test ecosystem -- openapi --nocapture
 	ZOOSCOPE_ENSEMBLE_SECONDS=3600 $(SOAK) --test servers -- campaign:: --nocapture --test-threads=2
 	cargo build --locked --bin zooscope

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use harness::history::wait_for_recording;
+use harness::peers::workload_options;
 use harness::requirements::require;
 use harness::scale::many_browsers::ContendedLocks;
 use harness::scale::{Quantiles, seeded_zookeeper};
 use harness::wait::{env_count, env_seconds};
 use harness::{Fixture, print_line};
 use zooscope::clock;
-use zooscope_demo::workload::{self, Workload};
+use zooscope_demo::workload::Workload;
 use zooscope_demo::{ClientEvent, ClientLog};
 use zooscope_protocol::api::{LockBody, Page};
 use zooscope_protocol::history::LockTimeline;
@@ -56,7 +57,7 @@ async fn past_matches_demo_log_at_random_moments() {
     let mut fixture = require(seeded_zookeeper::start_empty().await);
     let console = &mut fixture.console;
     let log = console.data_dir().join("clients.jsonl");
-    let options = workload::Options::new(fixture.zookeeper.connect(), ClientLog::to_file(&log).unwrap());
+    let options = workload_options(&fixture.zookeeper.connect(), ClientLog::to_file(&log).unwrap());
     let workload = Workload::start(options).await;
     wait_for_recording(console).await;
     let from = clock::now();

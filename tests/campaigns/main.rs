@@ -2,6 +2,10 @@
 
 mod churn;
 mod crashes;
+mod demo;
 mod history;
+mod large_mirror;
+mod large_subtree;
 mod race;
+mod restricted_user;
 mod scale;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use harness::alert_receiver::AlertReceiver;
 use harness::lock_fixture::release_action;
+use harness::peers::workload_options;
 use harness::queue_fixture::create_items;
 use harness::requirements::{package_file, require_program};
 use harness::service::{Service, unused_port};
@@ -14,7 +15,7 @@ use harness::zookeeper::{EPHEMERAL, kazoo_contender, options};
 use harness::{Fixture, HTTP, TIMEOUT, encode_query, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_demo::ClientLog;
-use zooscope_demo::workload::{self, Workload};
+use zooscope_demo::workload::Workload;
 use zooscope_protocol::view::Deadlock;
 
 const RULES: &str = include_str!("../../server/packaging/prometheus/zooscope.rules.yml");
@@ -128,7 +129,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     let port = unused_port();
     let _services = start_monitoring(console.address(), port, managed_port).await;
     let log = ClientLog::to_file(&console.data_dir().join("clients.jsonl")).unwrap();
-    let workload = Workload::start(workload::Options::new(zookeeper.connect(), log)).await;
+    let workload = Workload::start(workload_options(&zookeeper.connect(), log)).await;
     eventually("the clients deadlock", ALERT_TIMEOUT, async || {
         console.get_json::<Vec<Deadlock>>("/clusters/test/deadlocks").await.pop().ok_or(())
     })

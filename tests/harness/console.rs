@@ -73,8 +73,7 @@ impl Console {
         Self::launch(arguments, config, http, |_| crate::command(process::binary())).await
     }
 
-    /// Runs the console without privileges on a read-only file system. Needs root; otherwise the console has the
-    /// privileges of the tests.
+    /// Runs the console without privileges on a read-only file system. Needs root.
     pub async fn start_sandboxed(connect: &str) -> Self {
         let arguments = serve_arguments(&[&format!("{CLUSTER}={connect}")], &[]);
         Self::launch(arguments, "", HTTP.clone(), process::sandbox_command).await

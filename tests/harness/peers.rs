@@ -34,6 +34,7 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use zookeeper_client::Client;
 use zooscope_demo::child::Child;
+use zooscope_demo::{ClientLog, workload};
 
 use crate::TIMEOUT;
 use crate::requirements::{MissingRequirement, find_program, package_file, python_packages, require};
@@ -66,6 +67,11 @@ pub(crate) fn python_command(name: &str) -> Result<Command, MissingRequirement> 
     command.env("PYTHONPATH", python_packages());
     command.args(["-B", "-u"]).arg(package_file(name));
     Ok(command)
+}
+
+/// Options for the clients of the demo, with the kazoo of the tests.
+pub fn workload_options(connect: &str, log: ClientLog) -> workload::Options {
+    workload::Options { python_path: Some(python_packages()), ..workload::Options::new(connect, log) }
 }
 
 impl Peer {

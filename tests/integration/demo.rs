@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::{Console, Fixture, eventually};
-use zooscope_demo::workload::{self, Workload};
-use zooscope_demo::{ClientEvent, ClientLog};
+use harness::{Console, eventually};
+use zooscope_demo::ClientEvent;
 use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
-use zooscope_protocol::view::Deadlock;
 
 /// See the demo's workload.
 const LOCKS: [&str; 13] = [
@@ -87,23 +85,4 @@ async fn demo_locks_match_client_log() {
         if unmatched.is_empty() { Ok(()) } else { Err((format!("{unmatched:?}"), before, shown)) }
     })
     .await;
-}
-
-#[tokio::test]
-async fn demo_deadlock_recurs() {
-    let fixture = Fixture::start().await;
-    let log = ClientLog::to_file(&fixture.console.data_dir().join("clients.jsonl")).unwrap();
-    let mut options = workload::Options::new(fixture.zookeeper.connect(), log);
-    options.deadlock_period = Duration::from_secs(24);
-    let workload = Workload::start(options).await;
-    assert_eq!(workload.missing_kazoo(), None);
-    for expected in [true, false, true] {
-        let what = if expected { "there is a deadlock" } else { "the deadlock is resolved" };
-        eventually(what, Duration::from_secs(90), async || {
-            let deadlocks: Vec<Deadlock> = fixture.console.get_json("/clusters/test/deadlocks").await;
-            if deadlocks.is_empty() != expected { Ok(()) } else { Err(deadlocks) }
-        })
-        .await;
-    }
-    workload.stop().await;
 }

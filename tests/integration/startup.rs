@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use harness::console::{NO_ZOOKEEPER, run_command, run_command_with_env, run_with_config};
-use harness::queue_fixture::{create_items, dead_letter_action};
-use harness::requirements::is_root;
 use harness::service::unused_port;
 use harness::zookeeper::{self, Options, options};
 use harness::{Console, HTTP, TIMEOUT, eventually};
@@ -13,7 +11,6 @@ use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::api::{ClusterBody, UserBody};
 
-use crate::audit::verify_log;
 use crate::znode_actions::create;
 
 #[tokio::test]
@@ -123,42 +120,4 @@ async fn clusters_are_mirrored_independently() {
     let ready = HTTP.get(console.url("/readyz")).send().await.unwrap();
     assert_eq!(ready.status(), 200, "the console works without the other cluster");
     assert_eq!(ready.text().await.unwrap(), "ready\nnot connected: dead\n");
-}
-
-#[tokio::test]
-async fn console_acts_without_privileges() {
-    let zookeeper = zookeeper::start(options()).await;
-    let console = Console::start_sandboxed(&zookeeper.connect()).await;
-    console.wait_until_live(TIMEOUT).await;
-    let read_proc = |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();
-    let status = read_proc("status");
-    let line = |key: &str| {
-        let line =
-            status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_else(|| panic!("{status}"));
-        line.split_whitespace().next().unwrap_or_default().to_owned()
-    };
-    assert_ne!(line("Uid:"), "0", "{status}");
-    for key in ["CapEff:", "CapPrm:"] {
-        assert_eq!(line(key).trim_start_matches('0'), "", "{key} {status}");
-    }
-    if is_root() {
-        assert_eq!(line("CapBnd:").trim_start_matches('0'), "", "{status}");
-        assert_eq!(line("NoNewPrivs:"), "1", "{status}");
-        let mounts = read_proc("mountinfo");
-        let root = mounts.lines().find(|line| line.split(' ').nth(4) == Some("/")).unwrap();
-        assert!(
-            root.split(' ').nth(5).is_some_and(|options| options.split(',').any(|option| option == "ro")),
-            "{root}"
-        );
-    } else {
-        eprintln!("not tested without root: a read-only file system");
-    }
-
-    let client = zookeeper::client(&zookeeper.connect()).await;
-    create_items(&client, "/confined/queue", "item", 2).await;
-    let items = console.wait_for_items("/confined/queue", 2).await;
-    console.execute_action(&dead_letter_action(&items[0])).await;
-    let (code, output) = verify_log(&console.data_dir()).await;
-    assert_eq!(code, Some(0), "{output}");
-    console.assert_no_panic();
 }

@@ -1,7 +1,5 @@
 //! Hidden znodes, masked data and the actions on them never reach a user, over HTTP or on the stream.
 
-use std::time::{Duration, Instant};
-
 use harness::console::CLUSTER;
 use harness::lock_fixture::release_action;
 use harness::queue_fixture::{create_items, dead_letter_action};
@@ -498,59 +496,4 @@ async fn only_admins_see_password_hashes_in_acls() {
         assert!(acl.contains("app:"), "the user name is visible: {acl}");
         assert_eq!(acl.contains("aGFzaC1"), sees_hash, "{name}: {acl}");
     }
-}
-
-/// 40 parallel requests and ten streams of a user with a rule must not slow down others or fill the memory.
-#[tokio::test]
-async fn restricted_user_costs_no_more_than_others() {
-    let rules = "[[policy]]\npath = '/many/hidden-*'\ndeny = { viewer = ['view'] }\n";
-    let fixture = start_with_users(rules).await;
-    let console = &fixture.console;
-    let client = fixture.client().await;
-    zookeeper::create_children(&client, "/many", "file-", 20_000, b"").await;
-    zookeeper::create_children(&client, "/many", "hidden-", 1_000, b"").await;
-    let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
-    let url = "/clusters/test/children?path=/many&limit=100";
-    bob.wait_for_json(url, |page: &Value| page["total"] == 21_000).await;
-    let page: Value = vic.get_json(url).await;
-    assert_eq!(page["total"], 20_000);
-
-    let send_requests = async |_| {
-        for _ in 0..100_000 {
-            vic.get(url).await;
-        }
-    };
-    let measure = async {
-        let mut times = Vec::new();
-        for _ in 0..51 {
-            let start = Instant::now();
-            ann.get("/session").await;
-            times.push(start.elapsed());
-        }
-        times.sort();
-        times[times.len() / 2]
-    };
-    let median = tokio::select! {
-        _ = futures::future::join_all((0..40).map(send_requests)) => panic!("the load ended early"),
-        median = measure => median,
-    };
-    assert!(median < Duration::from_millis(500), "others wait {median:?}");
-
-    let before = console.resident_kib().unwrap();
-    let path = ZnodePath::parse("/many").unwrap();
-    let view = View::Children(ChildRange::first(path, View::MAX_ROWS));
-    let has_total = |expected| move |content: &Content| matches!(content, Content::Children(list) if list.total == expected);
-    let mut streams = Vec::new();
-    for _ in 0..10 {
-        let mut stream = vic.stream(Codec::Postcard).await;
-        let id = stream.subscribe(view.clone()).await;
-        stream.wait_for(id, "the children arrive", has_total(20_000)).await;
-        streams.push((stream, id));
-    }
-    zookeeper::put(&client, "/many/later", b"").await;
-    for (stream, id) in &mut streams {
-        stream.wait_for(*id, "the new child arrives", has_total(20_001)).await;
-    }
-    let growth = console.resident_kib().unwrap().saturating_sub(before) / 1_024;
-    assert!(growth < 200, "ten streams take {growth} MiB");
 }

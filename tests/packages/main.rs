@@ -1,5 +1,7 @@
 //! The packages and the commands in `OPERATIONS.md`. The checks are in the scripts beside this file.
 
+mod unprivileged;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;

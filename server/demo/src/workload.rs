@@ -40,6 +40,8 @@ pub struct Options {
     pub connect: String,
     /// A Python that can import kazoo. Default: `python3`.
     pub python: Option<PathBuf>,
+    /// Its `PYTHONPATH`. Default: that of this process.
+    pub python_path: Option<PathBuf>,
     /// The time between two deadlocks, at least 18 seconds. Each lasts for two thirds of it.
     pub deadlock_period: Duration,
     pub client_log: ClientLog,
@@ -48,7 +50,7 @@ pub struct Options {
 impl Options {
     pub fn new(connect: impl Into<String>, client_log: ClientLog) -> Self {
         let deadlock_period = Duration::from_secs(180);
-        Self { connect: connect.into(), python: None, deadlock_period, client_log }
+        Self { connect: connect.into(), python: None, python_path: None, deadlock_period, client_log }
     }
 }
 
@@ -115,7 +117,13 @@ async fn start_kazoo(options: Options) -> Result<Child, String> {
 
 fn spawn_kazoo(options: &Options) -> Result<Child, String> {
     let python = options.python.clone().unwrap_or_else(|| PathBuf::from("python3"));
-    let mut probe = Command::new(&python);
+    let python_command = || {
+        let mut command = Command::new(&python);
+        command.envs(options.python_path.iter().map(|path| ("PYTHONPATH", path)));
+        command
+    };
+
+    let mut probe = python_command();
     probe.args(["-c", "import kazoo"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     match probe.status() {
         Ok(status) if status.success() => {}
@@ -123,7 +131,7 @@ fn spawn_kazoo(options: &Options) -> Result<Child, String> {
         Err(error) => return Err(format!("{} cannot be started: {error}", python.display())),
     }
     let log = options.client_log.to_stdio().map_err(|error| error.to_string())?;
-    let mut command = Command::new(&python);
+    let mut command = python_command();
     command
         .args(["-u", "-c", KAZOO_SCRIPT, &options.connect, &options.deadlock_period.as_secs().to_string()])
         .stdin(Stdio::piped())

@@ -23,12 +23,10 @@ exec setpriv --reuid=65534 --regid=65534 --clear-groups --inh-caps=-all --boundi
   "$folder/zooscope" "$@"
 "#;
 
-/// Runs the console as `nobody` on a read-only file system. Without root privileges it runs normally.
+/// Runs the console as `nobody` on a read-only file system.
 pub(super) fn sandbox_command(folder: &Path) -> Command {
     const NOBODY: u32 = 65_534;
-    if !is_root() {
-        return crate::command(binary());
-    }
+    assert!(is_root(), "the sandbox needs root for its namespace");
     std::os::unix::fs::chown(folder, Some(NOBODY), Some(NOBODY)).expect("root can change the owner");
     let mut command = crate::command("unshare");
     command.args(["--mount", "sh", "-c", SANDBOX_SCRIPT, "sh"]).arg(folder).arg(binary());

@@ -1,0 +1,63 @@
+//! Deletes and restores a subtree of `ZOOSCOPE_SUBTREE` znodes.
+
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+use harness::bulk::{bulk_deletion, restore_job};
+use harness::scale::Quantiles;
+use harness::scale::memory::wait_for_znodes;
+use harness::tree::read_tree;
+use harness::wait::env_count;
+use harness::zookeeper::{self};
+use harness::{Fixture, print_line};
+use zooscope_protocol::bulk::BulkState;
+
+const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
+
+#[tokio::test]
+async fn large_subtree_is_deleted_and_restored() {
+    let znodes = env_count("ZOOSCOPE_SUBTREE", 20_000) as usize;
+    const MAX_PLANNING_TIME: Duration = Duration::from_secs(20);
+    let fixture = Fixture::start().await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    let all = console.cluster_info().await.info.znodes + znodes as u64;
+    zookeeper::create_children(&client, "/huge", "n", znodes - 1, b"data").await;
+    wait_for_znodes(console, all, BULK_TIMEOUT).await;
+    let before = read_tree(&client, "/huge").await;
+    let request = bulk_deletion(console.wait_for_target("/huge").await);
+
+    let is_planned = Cell::new(false);
+    let planning = async {
+        let start = Instant::now();
+        let plan = console.plan_bulk(&request).await.unwrap();
+        is_planned.set(true);
+        (plan, start.elapsed())
+    };
+    let other_requests = async {
+        let mut latencies = Vec::new();
+        while !is_planned.get() {
+            let start = Instant::now();
+            console.children("/").await;
+            latencies.push(start.elapsed());
+        }
+        Quantiles::of(latencies)
+    };
+    let ((plan, planned), latencies) = tokio::join!(planning, other_requests);
+    let start = Instant::now();
+    let ended = console.run_bulk(&plan, BULK_TIMEOUT).await;
+    let deleted = start.elapsed();
+    assert_eq!((ended.state, ended.done as usize), (BulkState::Done, znodes), "{:?}", ended.because);
+    assert_eq!(client.check_stat("/huge").await.unwrap(), None);
+    restore_job(console, &plan.digest).await;
+    let restored = start.elapsed() - deleted;
+    assert!(read_tree(&client, "/huge").await == before, "all data is restored");
+
+    let [median, longest] = [50.0, 100.0].map(|percent| latencies.percentile(percent));
+    print_line(&format!(
+        "{znodes} znodes: planned in {planned:?}, deleted in {deleted:?}, restored in {restored:?}; \
+         requests during the plan: p50 {median:?}, worst {longest:?}"
+    ));
+    assert!(planned < MAX_PLANNING_TIME, "{planned:?}");
+    // A blocked request would take as long as the plan.
+    assert!(longest < planned / 2 + Duration::from_millis(500), "{longest:?} of {planned:?}");
+}

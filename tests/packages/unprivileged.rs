@@ -1,0 +1,45 @@
+//! The console as `nobody` on a read-only file system, as the packages run it.
+
+use harness::queue_fixture::{create_items, dead_letter_action};
+use harness::zookeeper::{self, options};
+use harness::{Console, TIMEOUT};
+
+#[tokio::test]
+async fn console_acts_without_privileges() {
+    let zookeeper = zookeeper::start(options()).await;
+    let console = Console::start_sandboxed(&zookeeper.connect()).await;
+    console.wait_until_live(TIMEOUT).await;
+    let read_proc = |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();
+    let status = read_proc("status");
+    let line = |key: &str| {
+        let line =
+            status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_else(|| panic!("{status}"));
+        line.split_whitespace().next().unwrap_or_default().to_owned()
+    };
+    assert_ne!(line("Uid:"), "0", "{status}");
+    for key in ["CapEff:", "CapPrm:"] {
+        assert_eq!(line(key).trim_start_matches('0'), "", "{key} {status}");
+    }
+    assert_eq!(line("CapBnd:").trim_start_matches('0'), "", "{status}");
+    assert_eq!(line("NoNewPrivs:"), "1", "{status}");
+    let mounts = read_proc("mountinfo");
+    let root = mounts.lines().find(|line| line.split(' ').nth(4) == Some("/")).unwrap();
+    assert!(
+        root.split(' ').nth(5).is_some_and(|options| options.split(',').any(|option| option == "ro")),
+        "{root}"
+    );
+
+    let client = zookeeper::client(&zookeeper.connect()).await;
+    create_items(&client, "/confined/queue", "item", 2).await;
+    let items = console.wait_for_items("/confined/queue", 2).await;
+    console.execute_action(&dead_letter_action(&items[0])).await;
+    let (code, output) = harness::console::run_command(&[
+        "audit",
+        "verify",
+        "--data-dir",
+        console.data_dir().to_str().unwrap(),
+    ])
+    .await;
+    assert_eq!(code, Some(0), "{output}");
+    console.assert_no_panic();
+}
