@@ -49,6 +49,12 @@ impl std::fmt::Debug for Secret {
 
 /// Reads a file that other users cannot read.
 pub fn read_private_file(path: &Path) -> Result<String, String> {
+    String::from_utf8(read_private_bytes(path)?)
+        .map_err(|_| format!("`{}` is not UTF-8 text", path.display()))
+}
+
+/// Like [`read_private_file`], for a binary file.
+pub fn read_private_bytes(path: &Path) -> Result<Vec<u8>, String> {
     use std::os::unix::fs::MetadataExt as _;
     let shown = path.display();
     let unreadable = |error: std::io::Error| {
@@ -63,7 +69,7 @@ pub fn read_private_file(path: &Path) -> Result<String, String> {
     if metadata.len() > Secret::MAX_FILE_BYTES {
         return Err(format!("`{shown}` is too long"));
     }
-    std::fs::read_to_string(path).map_err(unreadable)
+    std::fs::read(path).map_err(unreadable)
 }
 
 /// Quotes a path only if it is one. It may be the secret itself, written in place of the name of its file.

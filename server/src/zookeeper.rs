@@ -2,11 +2,13 @@
 
 mod connect;
 mod error;
+mod kerberos;
 mod relay;
 mod session;
 mod srvr;
 
-pub use connect::{ConnectOptions, ConnectString, Credentials, Scheme, Server, TlsFiles};
+pub use connect::{ConnectOptions, ConnectString, Credentials, Server, TlsFiles};
 pub use error::{Error, Reaction};
+pub use kerberos::KerberosLogin;
 pub use session::{CommitError, ConnectionState, Read, ReadResult, SessionHandle, Watch, WatchEvent, Write};
 pub use srvr::server_version;

@@ -11,7 +11,8 @@ use zooscope_protocol::{Colour, Environment};
 
 use super::limits::check_range;
 use super::{Error, invalid, is_loopback, read_secret};
-use crate::zookeeper::{ConnectOptions, ConnectString, Credentials, Scheme, Server, TlsFiles};
+use crate::secret::Secret;
+use crate::zookeeper::{ConnectOptions, ConnectString, Credentials, KerberosLogin, Server, TlsFiles};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
@@ -98,8 +99,8 @@ pub(super) struct ClusterTable {
     production: bool,
     reply_mib: usize,
     tls: Option<TlsTable>,
-    auth: Option<CredentialsTable>,
-    actor: Option<ActorTable>,
+    auth: Option<IdentityTable>,
+    actor: Option<IdentityTable>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -110,22 +111,27 @@ struct TlsTable {
     key: Option<PathBuf>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+/// `[cluster.auth]` or `[cluster.actor]`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct CredentialsTable {
-    scheme: Scheme,
-    user: String,
-    password_file: PathBuf,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ActorTable {
+struct IdentityTable {
     scheme: Option<Scheme>,
     user: Option<String>,
     password_file: Option<PathBuf>,
+    principal: Option<String>,
+    keytab: Option<PathBuf>,
+    kdc: Option<Vec<String>>,
+    service: Option<String>,
     certificate: Option<PathBuf>,
     key: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Scheme {
+    Digest,
+    Sasl,
+    Kerberos,
 }
 
 impl Default for ClusterTable {
@@ -259,31 +265,60 @@ fn parse_certificate(
     }
 }
 
-fn parse_credentials(key: &str, table: CredentialsTable) -> Result<Credentials, Error> {
+fn parse_credentials(key: &str, table: IdentityTable) -> Result<Credentials, Error> {
+    if table.certificate.is_some() || table.key.is_some() {
+        return invalid(format!("{key}.certificate"), "`certificate` and `key` belong in [cluster.tls]");
+    }
+
+    match table.scheme {
+        Some(Scheme::Digest) => {
+            parse_password(key, table).map(|(user, password)| Credentials::Digest { user, password })
+        }
+        Some(Scheme::Sasl) => {
+            parse_password(key, table).map(|(user, password)| Credentials::DigestMd5 { user, password })
+        }
+        Some(Scheme::Kerberos) => parse_kerberos(key, table).map(Credentials::Kerberos),
+        None => invalid(format!("{key}.scheme"), "is missing; write \"digest\", \"sasl\" or \"kerberos\""),
+    }
+}
+
+fn parse_password(key: &str, table: IdentityTable) -> Result<(String, Secret), Error> {
+    if table.principal.is_some() || table.keytab.is_some() || table.kdc.is_some() || table.service.is_some() {
+        return invalid(key, "`principal`, `keytab`, `kdc` and `service` need scheme = \"kerberos\"");
+    }
+    let (Some(user), Some(password_file)) = (table.user, table.password_file) else {
+        return invalid(key, "this scheme needs `user` and `password_file`");
+    };
+
     let is_valid = |c: char| c.is_ascii_graphic() && c != ':';
-    if table.user.is_empty() || table.user.len() > 128 || !table.user.chars().all(is_valid) {
+    if user.is_empty() || user.len() > 128 || !user.chars().all(is_valid) {
         let why = "must have 1 to 128 printable ASCII characters without ':'";
         return invalid(format!("{key}.user"), why);
     }
-    let password = read_secret(&format!("{key}.password_file"), &table.password_file)?;
-    Ok(Credentials { scheme: table.scheme, user: table.user, password })
+    Ok((user, read_secret(&format!("{key}.password_file"), &password_file)?))
+}
+
+fn parse_kerberos(key: &str, table: IdentityTable) -> Result<KerberosLogin, Error> {
+    let (Some(principal), Some(keytab), None, None) =
+        (table.principal, table.keytab, table.user, table.password_file)
+    else {
+        return invalid(key, "Kerberos needs `principal` and `keytab`, and no `user` or `password_file`");
+    };
+
+    KerberosLogin::new(&principal, keytab, table.kdc, table.service.as_deref())
+        .map_err(|(field, why)| Error::value(format!("{key}.{field}"), why))
 }
 
 /// Replaces the credentials of the mirror by those of `[cluster.actor]`.
-fn apply_actor(key: &str, table: ActorTable, access: &mut ConnectOptions) -> Result<(), Error> {
+fn apply_actor(key: &str, mut table: IdentityTable, access: &mut ConnectOptions) -> Result<(), Error> {
     let key = format!("{key}.actor");
-    let certificate = parse_certificate(&key, table.certificate, table.key)?;
-    match (table.scheme, table.user, table.password_file) {
-        (Some(scheme), Some(user), Some(password_file)) => {
-            let table = CredentialsTable { scheme, user, password_file };
-            access.credentials = Some(parse_credentials(&key, table)?);
-        }
-        (None, None, None) if certificate.is_some() => {}
-        (None, None, None) => {
-            return invalid(key, "has no effect; write a user or a certificate, or remove it");
-        }
-        _ => return invalid(key, "`scheme`, `user` and `password_file` must be set together"),
+    let certificate = parse_certificate(&key, table.certificate.take(), table.key.take())?;
+    if table != IdentityTable::default() {
+        access.credentials = Some(parse_credentials(&key, table)?);
+    } else if certificate.is_none() {
+        return invalid(key, "has no effect; write a user, a principal or a certificate, or remove it");
     }
+
     if certificate.is_some() {
         let Some(tls) = &mut access.tls else {
             return invalid(format!("{key}.certificate"), "requires [cluster.tls]");
@@ -308,8 +343,10 @@ fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Er
 
 /// Passwords need encrypted connections, except to this machine.
 fn check_encryption(key: &str, access: &ConnectOptions) -> Result<(), Error> {
+    let has_password =
+        matches!(access.credentials, Some(Credentials::Digest { .. } | Credentials::DigestMd5 { .. }));
     let mut unencrypted = access.connect.servers().filter(|server| !server.tls && !is_loopback(&server.host));
-    let Some(server) = unencrypted.next().filter(|_| access.credentials.is_some()) else { return Ok(()) };
+    let Some(server) = unencrypted.next().filter(|_| has_password) else { return Ok(()) };
     let why = format!(
         "the password would be sent to `{server}` without encryption; write tcp+tls:// before the server and set `ca` in \
          [cluster.tls]"

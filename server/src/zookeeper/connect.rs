@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use zooscope_protocol::ZnodePath;
 
+use super::KerberosLogin;
 use crate::secret::{Secret, read_certificates, read_private_key};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,19 +32,13 @@ pub struct TlsFiles {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Credentials {
-    pub scheme: Scheme,
-    pub user: String,
-    pub password: Secret,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Scheme {
+pub enum Credentials {
     /// Sends user and password in plain text.
-    Digest,
+    Digest { user: String, password: Secret },
     /// SASL with DIGEST-MD5.
-    Sasl,
+    DigestMd5 { user: String, password: Secret },
+    /// SASL with GSSAPI.
+    Kerberos(KerberosLogin),
 }
 
 impl ConnectOptions {
@@ -105,7 +100,10 @@ impl ConnectString {
         if servers.trim().is_empty() {
             return Err("the server is missing; write HOST:PORT, such as 10.0.0.1:2181".to_owned());
         }
-        let servers = servers.split(',').map(Server::parse).collect::<Result<_, _>>()?;
+        let servers = servers
+            .split(',')
+            .map(|server| Server::parse(server, Self::DEFAULT_PORT))
+            .collect::<Result<_, _>>()?;
         Ok(Self { servers, chroot })
     }
 
@@ -127,7 +125,8 @@ fn without_repeated_chroots(text: &str) -> Option<String> {
     let chroot = parts[first].1;
 
     let is_server = |(server, own_chroot): &(&str, &str)| {
-        Server::parse(server).is_ok() && (server.contains(':') || *own_chroot == chroot)
+        Server::parse(server, ConnectString::DEFAULT_PORT).is_ok()
+            && (server.contains(':') || *own_chroot == chroot)
     };
     let servers: Vec<&str> = parts.iter().map(|(server, _)| server.trim()).collect();
     parts[first + 1..].iter().any(is_server).then(|| format!("{}{chroot}", servers.join(",")))
@@ -155,7 +154,7 @@ impl Server {
         Ok(stream.take(max_answer_bytes))
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str, default_port: u16) -> Result<Self, String> {
         let text = text.trim();
         let (tls, address) = match text.split_once("://") {
             Some(("tcp+tls", rest)) => (true, rest),
@@ -174,7 +173,7 @@ impl Server {
         if !name.chars().all(Self::is_host_character) {
             return Err(format!("`{text}` is not a host name"));
         }
-        match port.map_or(Ok(ConnectString::DEFAULT_PORT), str::parse) {
+        match port.map_or(Ok(default_port), str::parse) {
             Ok(port @ 1..) => Ok(Self { host: name.to_owned(), port, tls }),
             _ => Err(format!("`{text}` has no port from 1 to 65535")),
         }

@@ -1,10 +1,11 @@
-//! A proxy in this process between `zookeeper_client` and the servers. It adds TLS and the limits that the client (0.11.2,
-//! `session/mod.rs`) lacks: the client reads replies of any length, and queues watch events without a limit.
+//! A proxy in this process between `zookeeper_client` and the servers. It adds TLS, Kerberos and the limits that the client
+//! (0.11.2, `session/mod.rs`) lacks: the client reads replies of any length, and queues watch events without a limit.
 //!
 //! The client connects to a port on loopback. A connection to a server that exceeds the limits is closed, which ends in a new session.
 
 mod handshake;
 mod requests;
+mod sasl;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -26,7 +27,7 @@ use zooscope_protocol::Zxid;
 
 use self::handshake::{ConnectFailure, ServerStream};
 use self::requests::forward_requests;
-use super::connect::{ConnectOptions, Server};
+use super::{ConnectOptions, Credentials, KerberosLogin, Server};
 use crate::telemetry::error_chain;
 
 /// Applies to all steps together until a server has opened the session.
@@ -57,6 +58,7 @@ pub(super) struct Relay {
 struct Upstream {
     server: Server,
     tls: Option<TlsConnector>,
+    kerberos: Option<KerberosLogin>,
     max_reply_bytes: usize,
     state: Arc<RelayState>,
 }
@@ -98,6 +100,10 @@ impl Relay {
             let upstream = Upstream {
                 server: server.clone(),
                 tls: tls.clone().filter(|_| server.tls),
+                kerberos: match &options.credentials {
+                    Some(Credentials::Kerberos(login)) => Some(login.clone()),
+                    _ => None,
+                },
                 max_reply_bytes: options.max_reply_bytes,
                 state: state.clone(),
             };

@@ -9,7 +9,7 @@ use zookeeper_client as zk;
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
-use super::connect::{ConnectOptions, Scheme};
+use super::connect::{ConnectOptions, Credentials};
 use super::relay::{Relay, RelayState};
 use super::srvr::count_requests;
 use super::{Error, Reaction};
@@ -171,15 +171,16 @@ impl SessionHandle {
             // Only makes the client send `create`, which every server knows, instead of `create2`.
             .with_server_version(3, 4, 0)
             .with_fail_eagerly();
-        if let Some(credentials) = &options.credentials {
-            let (user, password) = (&credentials.user, credentials.password.expose());
-            connector = match credentials.scheme {
-                Scheme::Digest => connector.with_auth("digest", format!("{user}:{password}").as_bytes()),
-                Scheme::Sasl => {
-                    connector.with_sasl(zk::SaslOptions::digest_md5(user.clone(), password.to_owned()))
-                }
-            };
-        }
+        connector = match &options.credentials {
+            Some(Credentials::Digest { user, password }) => {
+                connector.with_auth("digest", format!("{user}:{}", password.expose()).as_bytes())
+            }
+            Some(Credentials::DigestMd5 { user, password }) => {
+                connector.with_sasl(zk::SaslOptions::digest_md5(user.clone(), password.expose().to_owned()))
+            }
+            // The relay logs in with Kerberos, because it knows the real name of each server.
+            Some(Credentials::Kerberos(_)) | None => connector,
+        };
 
         let chroot = options.connect.chroot();
         let chroot = if chroot.is_root() { "" } else { chroot.as_str() };

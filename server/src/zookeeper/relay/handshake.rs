@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +15,9 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 use tokio_util::either::Either;
 
-use super::{Upstream, read_frame, write_frame};
+use super::{Upstream, read_frame, sasl, write_frame};
 use crate::zookeeper::Server;
+use crate::zookeeper::kerberos::LoginError;
 
 /// Long enough for one lost packet, and short enough to report a wrong address quickly.
 const TCP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,6 +27,8 @@ const MAX_SRVR_BYTES: u64 = 4 * 1024;
 const MAX_RESPONSE_BYTES: usize = 256;
 /// A `ConnectResponse` starts with this.
 const PROTOCOL_VERSION: [u8; 4] = [0; 4];
+/// Its position in a `ConnectResponse`.
+const SESSION_ID: Range<usize> = 8..16;
 
 pub(super) type ServerStream = Either<TcpStream, TlsStream<TcpStream>>;
 
@@ -69,21 +73,45 @@ pub(super) enum ConnectFailure {
         "the server closed the connection without an answer; check the port and the server's maxClientCnxns"
     )]
     Closed,
+    #[error("the Kerberos login failed: {0}")]
+    Kerberos(#[from] LoginError),
 }
 
 impl Upstream {
-    /// Sends the client's `ConnectRequest`, and returns the connection with the server's `ConnectResponse`.
+    /// Sends the client's `ConnectRequest` and logs in with Kerberos, if configured. Returns the connection and the `ConnectResponse`.
     ///
     /// The client can give up at any moment, so each step first records the failure that would explain a timeout.
     pub(super) async fn handshake(&self, request: &[u8]) -> Result<(ServerStream, Vec<u8>), ConnectFailure> {
         let mut server = self.connect(|failure| self.record_failure(failure)).await?;
+        let Some(login) = &self.kerberos else {
+            let response = self.request_session(&mut server, request).await?;
+            return Ok((server, response));
+        };
 
+        // The ticket comes first, so that its failure leaves no session behind.
+        self.record_failure(&login.timeout_error().into());
+        let exchange = login.start(&self.server.host).await?;
+
+        self.record_failure(&ConnectFailure::Silent);
+        let response = self.request_session(&mut server, request).await?;
+        // The server closes the connection after it has reported an expired session.
+        if response.get(SESSION_ID).is_some_and(|id| id != [0; 8]) {
+            sasl::log_in(&mut server, &exchange).await?;
+        }
+        Ok((server, response))
+    }
+
+    async fn request_session(
+        &self,
+        server: &mut ServerStream,
+        request: &[u8],
+    ) -> Result<Vec<u8>, ConnectFailure> {
         let response = async {
-            write_frame(&mut server, request).await?;
-            read_frame(&mut server, MAX_RESPONSE_BYTES).await
+            write_frame(server, request).await?;
+            read_frame(server, MAX_RESPONSE_BYTES).await
         };
         let failure = match response.await {
-            Ok(response) if response.starts_with(&PROTOCOL_VERSION) => return Ok((server, response)),
+            Ok(response) if response.starts_with(&PROTOCOL_VERSION) => return Ok(response),
             Ok(_) => ConnectFailure::NotZooKeeper,
             Err(_) if self.tls.is_some() => return Err(ConnectFailure::ClosedAfterTls),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => ConnectFailure::NotZooKeeper,

@@ -1,0 +1,214 @@
+//! The two exchanges with a KDC, over TCP. Numbers and field names are those of RFC 4120.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use krb5_gss::kerberos::asn1::{self, Authenticator, EncryptedData, KdcRep, KdcReqBody, PaData};
+use krb5_gss::kerberos::messages::{
+    KEY_USAGE_AS_REP_ENC_PART, KEY_USAGE_PA_ENC_TIMESTAMP, KEY_USAGE_TGS_REP_ENC_PART,
+    KEY_USAGE_TGS_REQ_PA_TGS_REQ, MSG_AS_REQ, MSG_TGS_REQ, PADATA_ENC_TIMESTAMP, PADATA_TGS_REQ, PVNO,
+    TAG_AS_REP, TAG_AS_REQ, TAG_TGS_REP, TAG_TGS_REQ,
+};
+use krb5_gss::kerberos::{crypto, util};
+use krb5_gss::{Etype, KdcTransport as _, KerberosError, TokioKdcTransport};
+use tokio::time::{sleep, timeout};
+
+use super::{KerberosLogin, Key, LoginError, principal_name};
+
+const KDC_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a KDC may take before the next one is asked too. A login must fit into the client's timeout for connections.
+const FAILOVER_DELAY: Duration = Duration::from_millis(250);
+/// The ciphers for the key that is shared with ZooKeeper. Java 8 knows only the first two.
+const SESSION_CIPHERS: [Etype; 4] = [
+    Etype::Aes256CtsHmacSha196,
+    Etype::Aes128CtsHmacSha196,
+    Etype::Aes256CtsHmacSha384192,
+    Etype::Aes128CtsHmacSha256128,
+];
+
+const PREAUTH_REQUIRED: i32 = 25;
+const KEY_USAGE_TGS_REQ_CHECKSUM: u32 = 6;
+/// Selects the derived key for checksums (RFC 3961, 5.3).
+const CHECKSUM_KEY: u8 = 0x99;
+const TAG_OCTET_STRING: u8 = 0x04;
+const TAG_GENERALIZED_TIME: u8 = 0x18;
+
+pub(super) struct Ticket {
+    pub(super) encoded: Vec<u8>,
+    pub(super) session_key: Key,
+}
+
+impl KerberosLogin {
+    /// The AS exchange.
+    pub(super) async fn request_granting_ticket(&self, keys: &[Key]) -> Result<Ticket, LoginError> {
+        let service = format!("krbtgt/{}", self.realm);
+        let body = self.request_body(&service, keys.iter().map(|key| key.cipher))?;
+        let encoded_body = asn1::encode_kdc_req_body(&body);
+        let request =
+            |proof: Option<&[u8]>| asn1::encode_kdc_req(PVNO, MSG_AS_REQ, TAG_AS_REQ, proof, &encoded_body);
+        let find_key = |cipher: i32| keys.iter().find(|key| key.cipher as i32 == cipher);
+
+        let mut reply = self.send(&request(None)).await?;
+        if let Ok(error) = asn1::decode_krb_error(&reply)
+            && error.error_code == PREAUTH_REQUIRED
+        {
+            let key = error.etype_info.iter().find_map(|(cipher, _)| find_key(*cipher)).or(keys.first());
+            let proof = encrypted_timestamp(key.ok_or(LoginError::NoCommonCipher)?)?;
+            reply = self.send(&request(Some(&proof))).await?;
+        }
+
+        let reply = self.decode_reply(&reply, TAG_AS_REP, &service)?;
+        let key = find_key(reply.enc_part.etype).ok_or(LoginError::NoCommonCipher)?;
+        // Without pre-authentication, this is the first use of the key.
+        let secret =
+            crypto::decrypt(key.cipher, &key.bytes, KEY_USAGE_AS_REP_ENC_PART, &reply.enc_part.cipher)
+                .map_err(|_| LoginError::WrongKey(self.with_realm(&self.name)))?;
+        to_ticket(&body, reply, &secret)
+    }
+
+    /// The TGS exchange.
+    pub(super) async fn request_service_ticket(
+        &self,
+        granting: &Ticket,
+        service: &str,
+    ) -> Result<Ticket, LoginError> {
+        let key = &granting.session_key;
+        let body = KdcReqBody { cname: None, ..self.request_body(service, SESSION_CIPHERS.into_iter())? };
+        let encoded_body = asn1::encode_kdc_req_body(&body);
+
+        let (ctime, cusec) = util::utc_now_with_micros();
+        let authenticator = asn1::encode_authenticator(&Authenticator {
+            authenticator_vno: PVNO,
+            crealm: self.realm.clone(),
+            cname: principal_name(&self.name),
+            cksum: Some(checksum(key, &encoded_body)),
+            cusec,
+            ctime,
+            subkey: None,
+            seq_number: None,
+        });
+        let authenticator = encrypt(key, KEY_USAGE_TGS_REQ_PA_TGS_REQ, &authenticator)?;
+        let proof = pa_data(PADATA_TGS_REQ, asn1::encode_ap_req(&granting.encoded, &authenticator));
+
+        let request = asn1::encode_kdc_req(PVNO, MSG_TGS_REQ, TAG_TGS_REQ, Some(&proof), &encoded_body);
+        let reply = self.decode_reply(&self.send(&request).await?, TAG_TGS_REP, service)?;
+        let secret =
+            crypto::decrypt(key.cipher, &key.bytes, KEY_USAGE_TGS_REP_ENC_PART, &reply.enc_part.cipher)?;
+        to_ticket(&body, reply, &secret)
+    }
+
+    fn request_body(
+        &self,
+        service: &str,
+        ciphers: impl Iterator<Item = Etype>,
+    ) -> Result<KdcReqBody, LoginError> {
+        let random = getrandom::u32().map_err(|error| KerberosError::Crypto(error.to_string()))?;
+        Ok(KdcReqBody {
+            kdc_options: [0; 4],
+            cname: Some(principal_name(&self.name)),
+            realm: self.realm.clone(),
+            sname: Some(principal_name(service)),
+            from: None,
+            till: util::utc_add_days(1),
+            rtime: None,
+            // KDCs disagree on whether it has a sign.
+            nonce: (random >> 1).cast_signed(),
+            etype: ciphers.map(|cipher| cipher as i32).collect(),
+            addresses: None,
+        })
+    }
+
+    /// Returns the first reply of any KDC.
+    async fn send(&self, request: &[u8]) -> Result<Vec<u8>, LoginError> {
+        let attempts = self.kdcs.iter().zip(0..).map(|(kdc, position)| async move {
+            sleep(FAILOVER_DELAY * position).await;
+            let transport = TokioKdcTransport::new(&kdc.bracketed(), kdc.port);
+            match timeout(KDC_TIMEOUT, transport.exchange(&self.realm, request)).await {
+                Ok(Ok(reply)) => Ok(reply),
+                // It contains the address if the connection failed.
+                Ok(Err(KerberosError::Protocol(cause))) => Err(cause),
+                Ok(Err(error)) => Err(format!("{kdc}: {error}")),
+                Err(_) => Err(format!("{kdc}: timed out")),
+            }
+        });
+
+        let mut attempts: FuturesUnordered<_> = attempts.collect();
+        let mut failures = Vec::new();
+        while let Some(attempt) = attempts.next().await {
+            match attempt {
+                Ok(reply) => return Ok(reply),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        Err(LoginError::NoKdc(failures.join(", ")))
+    }
+
+    fn decode_reply(&self, reply: &[u8], tag: u8, service: &str) -> Result<KdcRep, LoginError> {
+        let Ok(error) = asn1::decode_krb_error(reply) else { return Ok(asn1::decode_kdc_rep(reply, tag)?) };
+
+        let principal = self.with_realm(&self.name);
+        Err(match error.error_code {
+            // NAME_EXP, CLIENT_REVOKED, KEY_EXPIRED
+            1 | 18 | 23 => LoginError::Disabled(principal),
+            // C_PRINCIPAL_UNKNOWN, WRONG_REALM
+            6 | 68 => LoginError::UnknownPrincipal(principal),
+            // S_PRINCIPAL_UNKNOWN
+            7 => LoginError::UnknownService(self.with_realm(service)),
+            // ETYPE_NOSUPP
+            14 => LoginError::NoCommonCipher,
+            // PREAUTH_FAILED, BAD_INTEGRITY
+            24 | 31 => LoginError::WrongKey(principal),
+            // NEVER_VALID, TKT_EXPIRED, TKT_NYV, SKEW. The ticket is only a moment old.
+            11 | 32 | 33 | 37 => LoginError::ClockSkew,
+            code => LoginError::Kdc(code),
+        })
+    }
+}
+
+/// `secret` is the decrypted part of the reply.
+fn to_ticket(request: &KdcReqBody, reply: KdcRep, secret: &[u8]) -> Result<Ticket, LoginError> {
+    let secret = asn1::decode_enc_kdc_rep_part(secret)?;
+    let is_for_service =
+        request.sname.as_ref().is_some_and(|name| name.name_string == secret.sname.name_string);
+    if secret.nonce != request.nonce || !is_for_service {
+        return Err(LoginError::ForeignReply);
+    }
+
+    Ok(Ticket { encoded: reply.ticket_der, session_key: Key::new(secret.key.keytype, secret.key.keyvalue)? })
+}
+
+fn encrypted_timestamp(key: &Key) -> Result<Vec<u8>, LoginError> {
+    let (seconds, microseconds) = util::utc_now_with_micros();
+    let seconds = asn1::tlv_ctx(0, &asn1::tlv(TAG_GENERALIZED_TIME, seconds.as_bytes()));
+    let timestamp = asn1::tlv_seq(&[seconds, asn1::ctx_int(1, microseconds)].concat());
+
+    let encrypted = encrypt(key, KEY_USAGE_PA_ENC_TIMESTAMP, &timestamp)?;
+    Ok(pa_data(PADATA_ENC_TIMESTAMP, asn1::encode_enc_data(&encrypted)))
+}
+
+/// A list with one entry.
+fn pa_data(padata_type: i32, padata_value: Vec<u8>) -> Vec<u8> {
+    asn1::tlv_seq(&asn1::encode_pa_data(&PaData { padata_type, padata_value }))
+}
+
+fn encrypt(key: &Key, usage: u32, plaintext: &[u8]) -> Result<EncryptedData, LoginError> {
+    let cipher = crypto::encrypt(key.cipher, &key.bytes, usage, plaintext)?;
+    Ok(EncryptedData { etype: key.cipher as i32, kvno: None, cipher })
+}
+
+fn checksum(key: &Key, body: &[u8]) -> Vec<u8> {
+    // RFC 3962 and RFC 8009.
+    let checksum_type = match key.cipher {
+        Etype::Aes128CtsHmacSha196 => 15,
+        Etype::Aes256CtsHmacSha196 => 16,
+        Etype::Aes128CtsHmacSha256128 => 19,
+        Etype::Aes256CtsHmacSha384192 => 20,
+    };
+    let usage = crypto::usage_constant(KEY_USAGE_TGS_REQ_CHECKSUM, CHECKSUM_KEY);
+    let mut mac = crypto::hmac_for(key.cipher, &crypto::dk_for(key.cipher, &key.bytes, &usage), body);
+    mac.truncate(key.cipher.mac_len());
+
+    let mac = asn1::tlv_ctx(1, &asn1::tlv(TAG_OCTET_STRING, &mac));
+    asn1::tlv_seq(&[asn1::ctx_int(0, checksum_type), mac].concat())
+}
