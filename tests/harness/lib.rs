@@ -16,6 +16,7 @@ pub mod ensemble;
 pub mod fixture;
 pub mod history;
 pub mod idp;
+pub mod kdc;
 pub mod lock_fixture;
 pub mod malicious_site;
 pub mod peers;

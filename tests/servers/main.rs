@@ -2,6 +2,7 @@
 
 mod campaign;
 mod disconnected_consumer;
+mod kerberos;
 mod members;
 mod read_only;
 mod sessions;
