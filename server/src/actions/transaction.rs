@@ -494,9 +494,12 @@ fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
         (_, Error::NotEmpty) => (RefusalCode::NotEmpty, format!("`{path}` has a new child")),
         (Write::Create { mode: CreateMode::Ttl(_), .. }, Error::Unsupported) => (
             RefusalCode::NotAllowed,
-            "the ZooKeeper servers support no TTL; set `extendedTypesEnabled=true` in their configuration"
+            "a TTL needs ZooKeeper 3.5 or newer, with `extendedTypesEnabled=true` in its configuration"
                 .to_owned(),
         ),
+        (Write::Create { mode: CreateMode::Container, .. }, Error::Unsupported) => {
+            (RefusalCode::NotAllowed, "containers need ZooKeeper 3.5 or newer".to_owned())
+        }
         (_, error) => (error.refusal_code(), format!("`{path}`: {error}")),
     };
     Refusal::new(code, format!("{reason}; nothing was done"))

@@ -132,6 +132,10 @@ pub enum CommitError {
 }
 
 impl Write {
+    fn needs_3_5(&self) -> bool {
+        matches!(self, Self::Create { mode: CreateMode::Container | CreateMode::Ttl(_), .. })
+    }
+
     /// An upper bound of its size in a request.
     pub fn request_bytes(&self) -> usize {
         match self {
@@ -327,7 +331,15 @@ impl SessionHandle {
                 Err(zk::MultiWriteError::RequestFailed { source }) => Err(source),
             }
         };
-        let results = self.request(transaction).await.map_err(CommitError::Failed)??;
+        let results = self.request(transaction).await.map_err(|error| {
+            match (error, writes.iter().position(Write::needs_3_5)) {
+                // 3.4 cannot decode the whole request.
+                (Error::Marshalling, Some(index)) => {
+                    CommitError::Refused { index, source: Error::Unsupported }
+                }
+                (error, _) => CommitError::Failed(error),
+            }
+        })??;
 
         let created = results.into_iter().filter_map(|result| match result {
             zk::MultiWriteResult::Create { path, .. } => ZnodePath::parse(&path).ok(),
