@@ -43,3 +43,4 @@ mod values;
 mod visibility;
 mod znode_actions;
 mod zookeeper_auth;
+mod zookeeper_errors;

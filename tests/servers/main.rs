@@ -7,3 +7,4 @@ mod members;
 mod read_only;
 mod sessions;
 mod versions;
+mod writes;
