@@ -488,7 +488,7 @@ mod tests {
             Batching::Items.next_batch(items.iter())
         };
         assert_eq!(size(&[("/q/a", 10); 200]), Batch::MAX_ACTIONS);
-        assert_eq!(size(&[("/q/a", 300 * 1024); 3]), 2);
+        assert_eq!(size(&[("/q/a", 200 * 1024); 3]), 2);
         assert_eq!(size(&[("/q/a", MAX_BATCH_BYTES + 1), ("/q/b", 1)]), 1, "a large item is alone");
         assert_eq!(size(&[("/q/a", 1), ("/q/b", 1), ("/p/a", 1)]), 2, "another queue is another batch");
         assert_eq!(size(&[]), 1);
