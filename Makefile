@@ -27,13 +27,13 @@ test:
 	cargo build --locked --bin zooscope
 	$(TEST) --workspace
 
-test-browser:
-	.ci/install browser
+test-browser test-ecosystem: test-%:
+	.ci/install $*
 	cargo bundle
 	cargo build --locked --bin zooscope
-	$(TEST) --test browser
+	$(TEST) --test $*
 
-test-ecosystem test-servers test-campaigns test-packages: test-%:
+test-servers test-campaigns test-packages: test-%:
 	.ci/install $*
 	cargo build --locked --bin zooscope
 	$(TEST) --test $*
