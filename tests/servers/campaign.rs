@@ -19,7 +19,7 @@ use harness::{Console, Peer, eventually, print_line};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 use zooscope::clock;
-use zooscope_protocol::api::LockBody;
+use zooscope_protocol::api::{LockBody, STATUS_HEADER};
 use zooscope_protocol::view::FindingList;
 use zooscope_protocol::{Finding, RefusalCode, Severity, Timestamp};
 
@@ -96,6 +96,10 @@ impl Campaign {
             }
         }
 
+        for lock in &LOCKS {
+            zookeeper::wait_for_children(&client, lock.path, ensemble.servers.len()).await;
+        }
+
         let own = ensemble.followers().await[0];
         let console = Console::start_live(&ensemble.servers[own].connect()).await;
         (Self { console, peers }, ensemble, own)
@@ -126,7 +130,7 @@ impl Campaign {
         let reply = self.console.get(&format!("/clusters/test/locks/at?path={lock}")).await;
         let period = asked - MAX_AGE_MS..=clock::now().0;
 
-        let is_live = reply.headers["x-zooscope-status"] == "live";
+        let is_live = reply.headers[STATUS_HEADER] == "live";
         let (holders, findings) = match reply.result::<LockBody>() {
             Ok(body) => {
                 (body.lock.holders.into_iter().map(|holder| holder.name).collect(), body.lock.findings)
