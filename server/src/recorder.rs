@@ -144,6 +144,8 @@ impl Recorder {
             server_version: None,
             session: None,
             expected: 0,
+            fallback: None,
+            rollback: newest.info.rollback.filter(|rollback| rollback.at <= at),
             ..newest.info.clone()
         };
         let thresholds = *newest.thresholds;

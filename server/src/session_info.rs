@@ -25,7 +25,7 @@ use futures::stream::StreamExt;
 use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 use zooscope_model::{LockWatches, SessionReport};
-use zooscope_protocol::{ClientInfo, SessionId, SessionSource, ZnodePath};
+use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
 
 pub use demand::Demand;
 
@@ -82,8 +82,9 @@ pub struct SessionPoller {
     watches: BTreeMap<ZnodePath, LockWatches>,
     /// Why the watches of a server are unknown, by its name.
     watch_errors: BTreeMap<String, String>,
-    owners_at: Option<Instant>,
-    owners: BTreeMap<ZnodePath, SessionId>,
+    owners_at: Option<ClockReading>,
+    /// With the time of their query.
+    owners: (Timestamp, BTreeMap<ZnodePath, SessionId>),
     candidates_at: Option<Instant>,
     /// Selects the next candidates if there are more than fit into a query.
     candidate_rounds: usize,
@@ -121,7 +122,7 @@ impl SessionPoller {
             watches: BTreeMap::new(),
             watch_errors: BTreeMap::new(),
             owners_at: None,
-            owners: BTreeMap::new(),
+            owners: Default::default(),
             candidates_at: None,
             candidate_rounds: 0,
         };
@@ -136,7 +137,7 @@ impl SessionPoller {
                 self.query_servers(due).await;
                 continue;
             }
-            if requested.owners && self.owners_at.is_none_or(|at| at.elapsed() >= OWNERS_INTERVAL) {
+            if requested.owners && self.owners_at.is_none_or(|at| at.instant.elapsed() >= OWNERS_INTERVAL) {
                 self.query_owners().await;
                 continue;
             }
@@ -181,7 +182,7 @@ impl SessionPoller {
         let intervals = requested.locks.iter().map(|path| self.watches_interval(requested, path));
         let watches = intervals.filter_map(|interval| Some(self.watches_at? + interval));
         let discard = sessions_at.filter(|_| self.has_report()).map(|at| at + MAX_AGE);
-        let owners = self.owners_at.filter(|_| requested.owners).map(|at| at + OWNERS_INTERVAL);
+        let owners = self.owners_at.filter(|_| requested.owners).map(|at| at.instant + OWNERS_INTERVAL);
         watches.chain(sessions).chain(owners).chain(discard).min()
     }
 
@@ -266,7 +267,7 @@ impl SessionPoller {
         let is_complete = self.ensemble.membership().is_covered_by(&self.answers);
         self.clients = self.merger.merge(&self.answers, is_complete, self.own.as_ref(), ClockReading::now());
         let dump = self.owners_source().and_then(|answer| answer.dump.as_ref());
-        self.owners = dump.map(|dump| dump.owners.clone()).unwrap_or_default();
+        self.store_owners(dump.map(|dump| dump.owners.clone()).unwrap_or_default());
     }
 
     async fn query_watches(&mut self, locks: Vec<ZnodePath>) {
@@ -293,14 +294,18 @@ impl SessionPoller {
         let Some(source) = self.owners_source() else { return };
 
         if let Some(dump) = self.ensemble.dump(source, &unreadable).await {
-            self.owners = dump.owners;
+            self.store_owners(dump.owners);
             self.publish();
         }
     }
 
+    fn store_owners(&mut self, owners: BTreeMap<ZnodePath, SessionId>) {
+        self.owners = (self.owners_at.map(|at| at.time).unwrap_or_default(), owners);
+    }
+
     fn start_owners_query(&mut self) -> OwnerFilter {
         self.demand.clear_owners_request();
-        self.owners_at = Some(Instant::now());
+        self.owners_at = Some(ClockReading::now());
         OwnerFilter { chroot: self.chroot.clone(), tree: self.mirror.current().tree.clone() }
     }
 
@@ -317,7 +322,8 @@ impl SessionPoller {
             clients: self.clients.clone(),
             sources: self.answers.iter().map(|answer| self.source(answer)).collect(),
             watches: self.watches.clone(),
-            owners: self.owners.clone(),
+            owners: self.owners.1.clone(),
+            owners_at: self.owners.0,
         }));
     }
 

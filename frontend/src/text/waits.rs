@@ -131,6 +131,7 @@ pub fn finding_count(code: &str, count: u32) -> String {
         "taken_long" => ("item taken for too long", "items taken for too long"),
         "taken_orphan" => ("item taken by a dead session", "items taken by dead sessions"),
         "waiting_long" => ("long wait", "long waits"),
+        "zxid_went_back" => ("rollback of ZooKeeper", "rollbacks of ZooKeeper"),
         "watches_later" => ("waiter that watches the wrong node", "waiters that watch the wrong node"),
         "wedged_semaphore" => ("wedged semaphore", "wedged semaphores"),
         _ => return format!("{} × {}", format_number(count), code.replace('_', " ")),

@@ -79,7 +79,7 @@ impl Catalog {
             if is_leaf && !path.name().ends_with(INNER_LOCK_SUFFIX) && !may_be_single_lock(&path, znode) {
                 continue;
             }
-            if let Some(index) = MemberIndex::of(znode, declared) {
+            if let Some(index) = MemberIndex::of(&path, znode, declared) {
                 catalog.member_indexes.insert(path.clone(), index);
             }
             dependent_directories(&path, &mut changed);
@@ -150,7 +150,7 @@ impl Catalog {
             let new = declarations.of(path);
             let old = self.member_indexes.get(path).and_then(|index| index.declared.as_ref());
             if old != new {
-                let index = tree.get(path).and_then(|znode| MemberIndex::of(znode, new));
+                let index = tree.get(path).and_then(|znode| MemberIndex::of(path, znode, new));
                 set_entry(&mut self.member_indexes, path, index);
                 dependent_directories(path, &mut changed);
             }
@@ -200,7 +200,7 @@ impl Catalog {
         for name in names {
             let name = Name::from(*name);
             let classify = |directory: Option<&Znode>| {
-                classify_child(declared.as_deref(), &name, directory?.child(&name)?)
+                classify_child(declared.as_deref(), path, &name, directory?.child(&name)?)
             };
             let (old, new) = (classify(before), classify(after));
             if old == new {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::finding::FindingCount;
 use zooscope_protocol::view::Deadlock;
-use zooscope_protocol::{Finding, FindingSubject, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, FindingSubject, Rollback, Severity, Timestamp, ZnodePath};
 
 use crate::catalog::is_left_over;
 use crate::state::ClusterState;
@@ -21,7 +21,7 @@ mod watches;
 
 pub(crate) use locks::contended_locks;
 
-const CHECKS: [fn(&ClusterState, &mut Vec<Finding>); 16] = [
+const CHECKS: [fn(&ClusterState, &mut Vec<Finding>); 17] = [
     locks::held_long,
     locks::waiting_long,
     locks::possibly_abandoned,
@@ -38,6 +38,7 @@ const CHECKS: [fn(&ClusterState, &mut Vec<Finding>); 16] = [
     watches::phantom_waiter,
     watches::herd,
     left_over_directories,
+    rollback,
 ];
 
 /// All findings, the worst first.
@@ -136,6 +137,19 @@ fn deadlock(deadlock: &Deadlock) -> Finding {
     let victim = deadlock.victim.iter().map(|victim| victim.member.clone());
     let evidence = victim.chain(members.iter().map(|member| member.holds.clone())).collect();
     Finding::new("deadlock", Severity::Critical, FindingSubject::Sessions(sessions), sentence, evidence)
+}
+
+/// A server does not answer a client that has seen a later zxid than its own, so that client never learns that its session is gone
+/// (observed with 3.9.5).
+fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
+    let Some(Rollback { at, from, to }) = state.info.rollback else { return };
+    let sentence = format!(
+        "ZooKeeper went back to an earlier state, noticed at {at:#}: its zxid was {from} and is now {to}. It was probably restored from a \
+         backup. Clients may believe that they hold locks that they have lost, and finished items may be back in their queues. Restart the \
+         clients that were connected before."
+    );
+    let subject = FindingSubject::Directory(ZnodePath::root());
+    found.push(Finding::new("zxid_went_back", Severity::Critical, subject, sentence, Vec::new()));
 }
 
 /// Directories of unused locks. There is one finding for each parent.

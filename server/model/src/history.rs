@@ -141,7 +141,8 @@ impl History {
     fn observe_idle(&mut self, path: &ZnodePath, change: &Change<'_>) {
         let Change { old_catalog: before, tree, catalog, .. } = *change;
         let is_known = catalog.locks.contains_key(path) || catalog.queues.contains_key(path);
-        let znode = tree.get(path).filter(|_| !is_known);
+        // A directory that the console may not read only seems to be empty.
+        let znode = tree.get(path).filter(|znode| !is_known && znode.readable());
         // A declared directory is recognised even if it is empty.
         let lock = before.locks.get(path).filter(|lock| lock.recipe.declared.is_none());
         let lock = lock.or_else(|| self.idle_locks.get(path)).map(|lock| lock.idle());
@@ -209,6 +210,9 @@ fn stalled_lease(directory: &Directory<'_>, lock: &DetectedLock, since: Timestam
         return None;
     }
     let first = lock.rule.waiters(directory, 1).pop().filter(|first| first.state == MemberState::Pending)?;
+    if !first.has_stat() {
+        return None;
+    }
     let leases = directory.tree.get(&first.path.parent()?)?.stat();
     // Nobody creates a lease after the pending one, so a later change among the leases was a deletion.
     (leases.pzxid > first.czxid).then_some(StalledLease { lease: first.path, czxid: first.czxid, since })
@@ -235,7 +239,8 @@ impl QueueFlow {
         if before != Some(last.deleted) || self.stalled_since.is_none() {
             self.stalled_since = Some(at);
         }
-        if self.head.is_none_or(|head| head.czxid != first.czxid) {
+        // Items without a stat have no czxid that would tell them apart.
+        if !first.has_stat() || self.head.is_none_or(|head| head.czxid != first.czxid) {
             self.head = Some(HeadItem { czxid: first.czxid, since: at, deleted: last.deleted });
         }
     }

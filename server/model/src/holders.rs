@@ -3,7 +3,9 @@
 use serde_json::Value;
 use zooscope_protocol::{LockMode, Member, MemberState, Timestamp, ZnodePath};
 
-use crate::members::{Directory, MemberDirectory, MemberKind, Members, Position, single_holder};
+use crate::members::{
+    Directory, MemberDirectory, MemberKind, Members, Position, inner_lock_path, single_holder,
+};
 use crate::saturating_u32;
 
 mod read_write;
@@ -140,6 +142,16 @@ impl HolderRule {
             Self::KazooSemaphore => Some(MemberKind::KazooLease),
             Self::FirstOfSeveral | Self::CuratorSemaphore | Self::Znode { .. } | Self::Child { .. } => None,
         }
+    }
+
+    /// The directories in which the lock at `path` has its contenders: its own, and the parts of a semaphore.
+    pub(crate) fn directories(&self, path: &ZnodePath) -> Vec<ZnodePath> {
+        let parts = match self {
+            Self::CuratorSemaphore => [path.child("leases").ok(), path.child("locks").ok()],
+            Self::KazooSemaphore => [inner_lock_path(path), None],
+            _ => [None, None],
+        };
+        std::iter::once(path.clone()).chain(parts.into_iter().flatten()).collect()
     }
 
     pub(crate) fn companion_name(&self) -> Option<&'static str> {

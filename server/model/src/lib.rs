@@ -32,7 +32,7 @@ pub use session_report::{LockWatches, SessionReport};
 pub use state::{ClusterState, SeverityLevels, Thresholds};
 pub use tree::{
     Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules, TreeSlot,
-    Znode, diff,
+    Znode, diff, has_unique_name,
 };
 pub use views::view_content;
 

@@ -49,10 +49,14 @@ pub(crate) struct Members {
 
 impl MemberIndex {
     /// The index of a directory. `None` if it has no members and is not declared.
-    pub(crate) fn of(directory: &Znode, declared: Option<&Arc<DeclaredRecipe>>) -> Option<Arc<Self>> {
+    pub(crate) fn of(
+        path: &ZnodePath,
+        directory: &Znode,
+        declared: Option<&Arc<DeclaredRecipe>>,
+    ) -> Option<Arc<Self>> {
         let mut index = Self { declared: declared.cloned(), ..Self::default() };
         for (name, child) in directory.child_map() {
-            if let Some(child) = classify_child(declared.map(Arc::as_ref), name, child.znode()) {
+            if let Some(child) = classify_child(declared.map(Arc::as_ref), path, name, child.znode()) {
                 index.members_mut(child.kind).update(child, true);
             }
         }
@@ -75,8 +79,13 @@ impl MemberIndex {
         self.members.is_empty() && self.declared.is_none()
     }
 
-    pub(crate) fn classify(&self, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
-        classify_child(self.declared.as_deref(), name, znode)
+    pub(crate) fn classify(
+        &self,
+        directory: &ZnodePath,
+        name: &Name,
+        znode: &Znode,
+    ) -> Option<ClassifiedChild> {
+        classify_child(self.declared.as_deref(), directory, name, znode)
     }
 
     pub(crate) fn members(&self, kind: MemberKind) -> Option<&Members> {
@@ -95,10 +104,13 @@ impl MemberIndex {
 /// Classifies a child by the declaration of its directory, or else by its name.
 pub(crate) fn classify_child(
     declared: Option<&DeclaredRecipe>,
+    directory: &ZnodePath,
     name: &Name,
     znode: &Znode,
 ) -> Option<ClassifiedChild> {
-    declared.and_then(|declared| declared.classify(name, znode)).or_else(|| names::classify(name, znode))
+    declared
+        .and_then(|declared| declared.classify(name, znode))
+        .or_else(|| names::classify(directory, name, znode))
 }
 
 impl Members {
@@ -195,9 +207,9 @@ impl Members {
             }
         }
 
-        let ClassifiedChild { kind, shape, position, session } = child;
+        let ClassifiedChild { kind, shape, position, session, is_persistent } = child;
         count(&mut self.shape_counts[shape as usize], add);
-        if session.is_none() {
+        if is_persistent {
             count(&mut self.persistent_count, add);
         }
         if kind.has_priorities() {
@@ -239,6 +251,12 @@ pub(crate) fn inner_lock_path(semaphore: &ZnodePath) -> Option<ZnodePath> {
 /// The usual suffixes of the lock path of a Curator queue, after the name of the queue.
 pub(crate) const LOCK_PATH_SUFFIXES: [&str; 8] =
     ["-locks", "-lock", "_locks", "_lock", ".locks", ".lock", "Locks", "Lock"];
+
+/// Whether a directory is named like one in which consumers claim items. A claim has the name of its item.
+pub(crate) fn is_claim_directory(path: &ZnodePath) -> bool {
+    let name = path.name();
+    name == "taken" || LOCK_PATH_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Directory<'a> {
@@ -337,10 +355,10 @@ impl<'a> Directory<'a> {
     /// The names of children of other kinds. Samples both ends of the directory and the first member of each other kind.
     pub(crate) fn foreign_names(&self, kinds: &[MemberKind]) -> impl Iterator<Item = &'a str> {
         const MAX_SCANNED: usize = 256;
-        let (declared, own) = (self.declared(), kinds.to_vec());
+        let (declared, path, own) = (self.declared(), self.path, kinds.to_vec());
         let is_foreign = move |name: &Name, znode: &Znode| {
             let is_companion = own.iter().any(|kind| kind.companion_name() == Some(&**name));
-            let child = classify_child(declared.map(Arc::as_ref), name, znode).map(|child| child.kind);
+            let child = classify_child(declared.map(Arc::as_ref), path, name, znode).map(|child| child.kind);
             let is_claim = child.is_some() && own.iter().any(|kind| kind.claim_kind() == child);
             !is_companion && !is_claim && child.is_none_or(|child| !own.contains(&child))
         };
@@ -398,7 +416,8 @@ impl<'a> MemberDirectory<'a> {
             return None;
         }
         let (name, child) = self.znode.child_map().get_key_value(path.name())?;
-        let ClassifiedChild { kind, position, .. } = self.member_index.classify(name, child.znode())?;
+        let ClassifiedChild { kind, position, .. } =
+            self.member_index.classify(&self.path, name, child.znode())?;
         (kind == self.kind).then_some(position)
     }
 

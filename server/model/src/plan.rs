@@ -180,11 +180,7 @@ fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Zno
         let detail = format!("the znode `{}` no longer exists, so there is nothing to do", target.path);
         Refusal::new(RefusalCode::Changed, detail)
     })?;
-    if !znode.readable() {
-        let detail =
-            format!("the console cannot act on `{}`, because it has no READ permission there", target.path);
-        return Err(Refusal::new(RefusalCode::NoAuth, detail));
-    }
+    check_readable(&target.path, znode)?;
     let stat = znode.stat();
     let differences = [
         (stat.czxid != target.czxid, "it was deleted and recreated"),
@@ -199,6 +195,15 @@ fn current_znode<'a>(state: &'a ClusterState, target: &Target) -> Result<&'a Zno
             Err(Refusal::new(RefusalCode::Changed, detail))
         }
     }
+}
+
+/// The executor reads each znode to verify that it is still the planned one.
+fn check_readable(path: &ZnodePath, znode: &Znode) -> Result<(), Refusal> {
+    if znode.readable() {
+        return Ok(());
+    }
+    let detail = format!("the console cannot act on `{path}`, because it has no READ permission there");
+    Err(Refusal::new(RefusalCode::NoAuth, detail))
 }
 
 /// The current znode at a path, as a target.

@@ -157,14 +157,16 @@ impl<'a> QueueItems<'a> {
     /// The position of a name, even if its znode is gone.
     fn position_of(&self, name: &str) -> Option<Position> {
         // Some kinds are recognised by the start of their data, which all items of a queue share.
-        let deleted = Znode::with_data(self.directory.child(&self.members.first()?.name)?.data());
+        let deleted = self.directory.child(&self.members.first()?.name)?.with_same_data();
         let name = Name::from(name);
         let znode = self.directory.child(&name).unwrap_or(&deleted);
         self.classify(&name, znode).map(|child| child.position)
     }
 
     fn classify(&self, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
-        self.member_index.classify(name, znode).filter(|child| child.kind == self.queue.item_kind)
+        self.member_index
+            .classify(&self.queue.items, name, znode)
+            .filter(|child| child.kind == self.queue.item_kind)
     }
 
     /// Whether consumers ignore everything in the names except the number.

@@ -321,6 +321,7 @@ pub(crate) fn detect(directory: &Directory<'_>) -> Option<Detection> {
         .filter(|recipe| recipe.directory.is_empty() || recipe.directory.contains(&name))
         .filter(|recipe| recipe.applies_to(directory))
         .find_map(|recipe| recipe.apply(directory))
+        .filter(|detected| detected.is_visible(directory))
 }
 
 /// Whether a directory is an inner part of a lock or a queue, which is recognised at the outer directory.

@@ -17,6 +17,8 @@ pub struct SessionReport {
     pub watches: BTreeMap<ZnodePath, LockWatches>,
     /// The owners of the ephemeral znodes that the console may not read, from `dump`. Empty if no server answers it.
     pub owners: BTreeMap<ZnodePath, SessionId>,
+    /// When the owners were asked for.
+    pub owners_at: Timestamp,
 }
 
 /// The data and exists watches at one lock. Servers do not report child watches.

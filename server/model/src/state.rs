@@ -1,5 +1,6 @@
 //! The state of a cluster at one moment: its tree, and the data that is updated with it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -94,6 +95,26 @@ impl ClusterState {
     /// The directories that may be locks of an unknown program. The servers' watches show whether they are.
     pub fn lock_candidates(&self) -> Vec<ZnodePath> {
         lock_candidates(&self.tree, &self.catalog)
+    }
+
+    /// The znodes whose stat changes when a known lock or queue does, also an idle one: mostly their directories. Linear in the number of
+    /// locks and queues.
+    pub fn coordination_paths(&self) -> BTreeSet<ZnodePath> {
+        let mut paths = BTreeSet::new();
+        for (path, lock) in self.locks() {
+            paths.extend(lock.rule.directories(path));
+            paths.extend(match lock.rule {
+                HolderRule::Znode { .. } => path.parent(),
+                HolderRule::Child { name, .. } => path.child(name).ok(),
+                _ => None,
+            });
+        }
+
+        for (_, queue) in self.queues() {
+            paths.insert(queue.items.clone());
+            paths.extend(queue.claims.clone());
+        }
+        paths
     }
 
     pub(crate) fn directory<'a>(&'a self, path: &'a ZnodePath) -> Option<Directory<'a>> {

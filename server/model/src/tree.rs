@@ -9,9 +9,11 @@ use imbl::ordmap::DiffItem;
 use zooscope_protocol::{Stat, ZnodePath};
 
 mod builder;
+mod private;
 mod restricted;
 
 pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
+pub use private::has_unique_name;
 pub use restricted::TreeRules;
 
 /// The name of a znode among its siblings. Shared by the tree and the indexes of it.
@@ -29,7 +31,7 @@ pub struct Record {
     pub stat: Stat,
     /// The first [`Tree::DATA_BYTES`] bytes. `stat.data_length` is the whole size.
     pub data: Arc<[u8]>,
-    /// Whether the console may read it. If not, its data and children are unknown, not empty.
+    /// Whether the console may read it. If not, its data is unknown, and it may have more children than the tree shows.
     pub readable: bool,
 }
 
@@ -116,6 +118,11 @@ impl Znode {
         self.stat().owner().is_some()
     }
 
+    /// A znode without a stat and without a known owner is neither ephemeral nor persistent.
+    pub(crate) fn is_persistent(&self) -> bool {
+        self.stat().is_known() && !self.is_ephemeral()
+    }
+
     /// Whether [`Self::data`] is not truncated.
     pub(crate) fn has_whole_data(&self) -> bool {
         usize::try_from(self.stat().data_length) == Ok(self.data().len())
@@ -165,8 +172,9 @@ impl Znode {
         Self { record, below: None }
     }
 
-    pub(crate) fn with_data(data: &[u8]) -> Self {
-        Self::leaf(Record { data: Arc::from(data), ..Record::default() })
+    /// A persistent znode with the data of this one.
+    pub(crate) fn with_same_data(&self) -> Self {
+        Self::leaf(Record { stat: Stat::default(), ..self.record.clone() })
     }
 
     pub(crate) fn child_map(&self) -> &OrdMap<Name, Child> {

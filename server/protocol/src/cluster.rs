@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{RevisionId, SessionId, Timestamp};
+use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
 /// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -29,6 +29,52 @@ pub struct ClusterInfo {
     /// The last problem and what to do, as a sentence.
     pub error: Option<String>,
     pub environment: Environment,
+    /// Set if the server has no usable recursive watch.
+    pub fallback: Option<Fallback>,
+    /// Set for an hour after the ensemble has gone back to an earlier state.
+    pub rollback: Option<Rollback>,
+    /// Whether there are znodes that the console may not read. It cannot see locks and queues below them.
+    pub has_private_znodes: bool,
+}
+
+/// The mirror works without a recursive watch: it watches the directories of locks and queues, and scans the rest periodically.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Fallback {
+    pub cause: FallbackCause,
+    /// When the last complete scan started. Later changes outside known locks and queues may be missing.
+    pub scanned_at: Timestamp,
+}
+
+/// Why a recursive watch cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum FallbackCause {
+    /// ZooKeeper before 3.6.
+    OldServer,
+    /// The server refuses the watch, as it does with `WatchManagerOptimized`.
+    WatchRefused,
+    /// ClickHouse Keeper, whose recursive events carry the wrong path. Actions are disabled.
+    Keeper,
+}
+
+/// The ensemble has lost transactions that the console had seen, usually because it was restored from a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Rollback {
+    /// When the console noticed it.
+    pub at: Timestamp,
+    /// The last transaction that the console had seen.
+    pub from: Zxid,
+    /// The ensemble's last transaction afterwards. It is the greater one if a new epoch has begun.
+    pub to: Zxid,
+}
+
+impl ClusterInfo {
+    pub fn is_keeper(&self) -> bool {
+        self.fallback.is_some_and(|fallback| fallback.cause == FallbackCause::Keeper)
+    }
 }
 
 /// The label of a cluster, from the configuration.
@@ -73,11 +119,11 @@ pub enum ClusterStatus {
     Scanning,
     /// The mirror is up to date.
     Live,
-    /// The connection is lost or a scan is running again: the mirror may be out of date.
+    /// The mirror may be out of date: the server does not answer, cannot reach its leader, or the console is catching up.
     Stale,
     /// Connected to a server that has lost its quorum and cannot write.
     ReadOnly,
-    /// The configuration is wrong: authentication or the chroot.
+    /// The configuration is wrong: the credentials, their permissions or the chroot.
     Failed,
 }
 

@@ -90,7 +90,7 @@ pub struct Member {
     pub name: String,
     /// How it holds the lock.
     pub mode: LockMode,
-    /// The session that owns it. `None` for a persistent znode.
+    /// The session that owns it. `None` for a persistent znode, and if the console may not read the znode and no server named its owner.
     pub session: Option<SessionId>,
     /// The client's name, from the data that its library writes.
     pub identity: Option<String>,
@@ -102,7 +102,7 @@ pub struct Member {
     pub sequence: Option<i32>,
     /// The transaction that created the znode.
     pub czxid: Zxid,
-    /// The data version of the znode.
+    /// The data version of the znode; -1 if ZooKeeper withholds its stat. `created` is then when the console first saw it.
     pub version: i32,
     /// The znode that its library watches while it waits.
     pub waits_for: Option<ZnodePath>,
@@ -225,6 +225,11 @@ impl Member {
             (member.state != MemberState::Pending, member.sequence.map_or(member.czxid.0, i64::from))
         };
         (key(self), self.mode, &self.name).cmp(&(key(other), other.mode, &other.name))
+    }
+
+    /// False if ZooKeeper withholds the stat of its znode; see [`Stat`](crate::Stat).
+    pub fn has_stat(&self) -> bool {
+        self.version != crate::Stat::UNKNOWN_VERSION
     }
 }
 

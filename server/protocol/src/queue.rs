@@ -170,6 +170,11 @@ impl Item {
     pub fn order(&self, other: &Self) -> Ordering {
         (&self.rank, &self.name).cmp(&(&other.rank, &other.name))
     }
+
+    /// False if ZooKeeper withholds the stat of its znode; see [`Stat`](crate::Stat).
+    pub fn has_stat(&self) -> bool {
+        self.version != crate::Stat::UNKNOWN_VERSION
+    }
 }
 
 impl Queue {

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::{SessionId, Timestamp, Zxid};
 
 /// ZooKeeper's `Stat`, with its names in JSON.
+///
+/// Since 3.8.4 and 3.9.2, servers withhold the stat of a znode that the client may not read (ZOOKEEPER-2590). `version` is -1 then, `ctime`
+/// is the latest time at which the znode can have been created, and a 0 in any other field means unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
@@ -17,7 +20,7 @@ pub struct Stat {
     pub ctime: Timestamp,
     /// When its data was last changed, by the leader's clock.
     pub mtime: Timestamp,
-    /// The number of changes of its data.
+    /// The number of changes of its data; -1 if ZooKeeper withholds the stat.
     pub version: i32,
     /// The number of changes of its children: creations and deletions.
     pub cversion: i32,
@@ -36,6 +39,13 @@ pub struct Stat {
 }
 
 impl Stat {
+    pub const UNKNOWN_VERSION: i32 = -1;
+
+    /// False if ZooKeeper withholds the stat.
+    pub fn is_known(&self) -> bool {
+        self.version != Self::UNKNOWN_VERSION
+    }
+
     /// The session that owns the znode, if it is ephemeral.
     pub fn owner(&self) -> Option<SessionId> {
         (self.ephemeral_owner != 0).then_some(SessionId(self.ephemeral_owner))

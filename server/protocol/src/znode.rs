@@ -25,7 +25,7 @@ pub struct Child {
     pub session: Option<SessionId>,
     /// The transaction that created it, which distinguishes it from an earlier znode of the same name.
     pub czxid: crate::Zxid,
-    /// Its data version.
+    /// Its data version; -1 if ZooKeeper withholds its stat. Its times, sizes and children are then unknown.
     pub version: i32,
     /// The size of its data in bytes.
     pub data_length: i32,
@@ -122,6 +122,11 @@ impl Child {
             sort.key(&child.name, child.created, child.modified, child.subtree_bytes, child.descendants)
         };
         (key(self), &self.name).cmp(&(key(other), &other.name))
+    }
+
+    /// False if ZooKeeper withholds the stat of its znode; see [`Stat`](crate::Stat).
+    pub fn has_stat(&self) -> bool {
+        self.version != crate::Stat::UNKNOWN_VERSION
     }
 }
 

@@ -6,6 +6,7 @@ use super::foreign::foreign_child;
 use super::lock_finding;
 use crate::holders::HolderRule;
 use crate::members::{Directory, MemberKind, Members, Position};
+use crate::tree::Znode;
 
 pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Finding> {
     let mut found: Vec<Finding> = foreign_child(directory, rule).into_iter().collect();
@@ -112,9 +113,8 @@ fn persistent_contender(directory: &Directory<'_>, rule: &HolderRule, members: &
     if members.persistent_count == 0 || is_declared || rule.member_kind() == Some(MemberKind::HiveLock) {
         return None;
     }
-    let is_persistent = |position: &&Position| {
-        directory.znode.child(&position.name).is_some_and(|znode| !znode.is_ephemeral())
-    };
+    let is_persistent =
+        |position: &&Position| directory.znode.child(&position.name).is_some_and(Znode::is_persistent);
     let first = members.ordered.iter().take(MAX_SCANNED).find(is_persistent)?;
     let sentence = format!(
         "{} is persistent, so it remains if its client dies. Its data may show who created it. Release it if that client is no longer \

@@ -90,7 +90,8 @@ pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>)
         }
         let severity = if lock.counts.blocked > 0 { Severity::Warn } else { Severity::Info };
         let is_old = |lease: &Member| {
-            lease.session.is_none() && state.seconds_since(lease.created) >= state.thresholds.abandoned
+            let is_persistent = lease.has_stat() && lease.session.is_none();
+            is_persistent && state.seconds_since(lease.created) >= state.thresholds.abandoned
         };
         let old = lock.rule.holders(&directory, MAX_SCANNED).into_iter().filter(is_old);
         found.extend(old.take(MAX_REPORTED).map(|lease| {

@@ -27,7 +27,14 @@ impl<'a> ReadWrite<'a> {
         };
         let session = self.directory.znode.child(&writer.name).and_then(|znode| znode.stat().owner());
         let own = session.into_iter().flat_map(|session| self.directory.members.owned_by(session));
-        own.filter(|position| position.mode == LockMode::Read).collect()
+        // The number shows it even if the owners are unknown.
+        let next = self.directory.members.ordered.range(writer.clone()..).nth(1);
+        let same_number = next.filter(|next| next.sequence == writer.sequence);
+
+        let mut readers: Vec<_> =
+            same_number.into_iter().chain(own).filter(|position| position.mode == LockMode::Read).collect();
+        readers.dedup();
+        readers
     }
 
     fn holds(&self, position: &Position, downgraded: &[&Position]) -> bool {

@@ -12,6 +12,7 @@ pub(super) struct Semaphore<'a> {
     leases_path: Option<ZnodePath>,
     leases: Option<MemberDirectory<'a>>,
     queue: Option<MemberDirectory<'a>>,
+    has_pending_leases: bool,
 }
 
 /// The maximum number of leases in the data of a kazoo semaphore.
@@ -28,6 +29,7 @@ impl<'a> Semaphore<'a> {
             leases_path: Some(directory.path.clone()),
             leases: MemberDirectory::of(directory, MemberKind::KazooLease),
             queue: queue.and_then(|path| MemberDirectory::at(directory, path, MemberKind::KazooLock)),
+            has_pending_leases: false,
         }
     }
 
@@ -37,6 +39,7 @@ impl<'a> Semaphore<'a> {
             leases_path: directory.path.child("leases").ok(),
             leases: part("leases", MemberKind::CuratorLease),
             queue: part("locks", MemberKind::CuratorLock),
+            has_pending_leases: true,
         }
     }
 
@@ -48,6 +51,15 @@ impl<'a> Semaphore<'a> {
     /// The first waiter's lease before it is granted. It is the newest lease of that session, created after the waiter queued.
     fn pending(&self) -> Option<&Position> {
         let (leases, first) = (self.leases.as_ref()?, self.first_queued()?);
+        let newest = leases.members.ordered.get_max()?;
+        let newest_stat = leases.znode.child(&newest.name)?.stat();
+        if !first.is_known() || !newest_stat.is_known() {
+            // Curator creates a lease as soon as it is first in the queue, and kazoo only when the lease is free.
+            let is_foreign =
+                first.owner().zip(newest_stat.owner()).is_some_and(|(waiter, owner)| waiter != owner);
+            return (self.has_pending_leases && !is_foreign).then_some(newest);
+        }
+
         let lease = leases.members.owned_by(first.owner()?).next_back()?;
         (leases.znode.child(&lease.name)?.stat().czxid > first.czxid).then_some(lease)
     }

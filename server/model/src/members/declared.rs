@@ -146,7 +146,8 @@ impl DeclaredRecipe {
         };
         let position = Position { primary, sequence, mode: self.mode(name), name: name.clone() };
         let (kind, shape) = (self.member_kind(), ItemNameShape::Plain);
-        Some(ClassifiedChild { kind, shape, position, session: znode.stat().owner() })
+        let (session, is_persistent) = (znode.stat().owner(), znode.is_persistent());
+        Some(ClassifiedChild { kind, shape, position, session, is_persistent })
     }
 
     fn mode(&self, name: &str) -> LockMode {

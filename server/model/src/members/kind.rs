@@ -144,6 +144,8 @@ pub(crate) struct ClassifiedChild {
     pub(crate) shape: ItemNameShape,
     pub(crate) position: Position,
     pub(crate) session: Option<SessionId>,
+    /// False also if its lifetime is unknown.
+    pub(crate) is_persistent: bool,
 }
 
 impl MemberKind {

@@ -1,9 +1,11 @@
 //! Classifies znodes by their names. If two programs use the same names, the first bytes of the data decide.
+//!
+//! A znode that the console may not read has no data, and often no stat. Its name alone decides then.
 
-use zooscope_protocol::{Item, LockMode, SessionId};
+use zooscope_protocol::{Item, LockMode, SessionId, ZnodePath};
 
 use super::sequence;
-use super::{ClassifiedChild, ItemNameShape, MemberKind, Position};
+use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, is_claim_directory};
 use crate::tree::{Name, Znode};
 
 /// TaskFlow names a claim after its job, with this suffix.
@@ -15,14 +17,14 @@ pub(crate) const DELAY_QUEUE_TIMES: std::ops::Range<i64> = 978_307_200_000..4_13
 pub(crate) const DEAD_LETTER_PREFIX: &str = "letter-";
 
 /// Classifies a child by its name. `None` if no recipe uses such names.
-pub(super) fn classify(name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
+pub(super) fn classify(directory: &ZnodePath, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
     let last = *name.as_bytes().last()?;
     let session = znode.stat().owner();
     // Persistent members end with a digit or are kazoo semaphore leases. Most znodes are neither, so skip them early.
-    if session.is_none() && !last.is_ascii_digit() && name.len() != 32 {
+    if znode.is_persistent() && !last.is_ascii_digit() && name.len() != 32 {
         return None;
     }
-    let child = NamedZnode { name, znode, session };
+    let child = NamedZnode { directory, name, znode, session };
     match name.as_bytes()[0] {
         // Other names with a guid are those of Curator's `PersistentNode`, which does not contend.
         b'_' if name.starts_with("_c_") => return child.protected(),
@@ -37,6 +39,7 @@ pub(super) fn classify(name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
 }
 
 struct NamedZnode<'a> {
+    directory: &'a ZnodePath,
     name: &'a Name,
     znode: &'a Znode,
     session: Option<SessionId>,
@@ -76,18 +79,28 @@ const KNOWN_PREFIXES: &[(&str, Lifetime, MemberKind, LockMode)] = &[
 impl NamedZnode<'_> {
     fn member(&self, kind: MemberKind, mode: LockMode, primary: i64, sequence: i32) -> ClassifiedChild {
         let position = Position { primary, sequence, mode, name: self.name.clone() };
-        ClassifiedChild { kind, shape: ItemNameShape::Plain, position, session: self.session }
+        let (session, is_persistent) = (self.session, self.znode.is_persistent());
+        ClassifiedChild { kind, shape: ItemNameShape::Plain, position, session, is_persistent }
+    }
+
+    fn may_be_ephemeral(&self) -> bool {
+        !self.znode.is_persistent()
+    }
+
+    /// Whether a znode with the name of an item is a consumer's claim. Claims are ephemeral.
+    fn is_claim(&self) -> bool {
+        self.session.is_some() || (self.may_be_ephemeral() && is_claim_directory(self.directory))
     }
 
     /// An ephemeral member without a number. Its position is its czxid.
     fn unnumbered_member(&self, kind: MemberKind) -> Option<ClassifiedChild> {
         let czxid = self.znode.stat().czxid.0;
-        self.session.map(|_| self.member(kind, LockMode::Lease, czxid, 0))
+        self.may_be_ephemeral().then(|| self.member(kind, LockMode::Lease, czxid, 0))
     }
 
     /// Names that begin with a guid, by which Curator and go-zookeeper find their znode after a lost connection.
     fn protected(&self) -> Option<ClassifiedChild> {
-        let rest = self.name.strip_prefix("_c_").filter(|_| self.session.is_some())?;
+        let rest = self.name.strip_prefix("_c_").filter(|_| self.may_be_ephemeral())?;
         if let Some((_, rest)) = rest.split_at_checked(36).filter(|(guid, _)| is_uuid(guid)) {
             let infixes = [
                 ("-lock-", MemberKind::CuratorLock, LockMode::Exclusive),
@@ -120,7 +133,7 @@ impl NamedZnode<'_> {
             "__party__" => self.unnumbered_member(MemberKind::KazooParty),
             _ => {
                 let identifier = rest.strip_prefix('-').filter(|identifier| !identifier.is_empty())?;
-                let is_data = identifier.as_bytes() == self.znode.data();
+                let is_data = identifier.as_bytes() == self.znode.data() || !self.znode.readable();
                 is_data.then(|| self.unnumbered_member(MemberKind::KazooShallow))?
             }
         }
@@ -129,7 +142,7 @@ impl NamedZnode<'_> {
     fn kazoo_entry(&self) -> Option<ClassifiedChild> {
         let (priority, number) = self.name.strip_prefix("entry-")?.split_at_checked(3)?;
         let number = sequence::parse(number.strip_prefix('-')?)?;
-        let kind = if self.session.is_some() { MemberKind::KazooTaken } else { MemberKind::KazooEntry };
+        let kind = if self.is_claim() { MemberKind::KazooTaken } else { MemberKind::KazooEntry };
         Some(self.member(kind, LockMode::Exclusive, parse_digits(priority)?, number))
     }
 
@@ -158,13 +171,14 @@ impl NamedZnode<'_> {
             return Some(item(MemberKind::CuratorGrown, 0, number));
         }
         let (shape, primary, number) = parse_curator_item(rest)?;
-        let kind = match self.session {
-            Some(_) => MemberKind::CuratorItemLock,
-            None if is_framed => MemberKind::CuratorItem,
-            None if data.starts_with(b"format version: ") && shape == ItemNameShape::Plain => {
-                return Some(item(MemberKind::ClickhouseEntry, 0, number));
-            }
-            None => return None,
+        let kind = if self.is_claim() {
+            MemberKind::CuratorItemLock
+        } else if is_framed || !self.znode.readable() {
+            MemberKind::CuratorItem
+        } else if data.starts_with(b"format version: ") && shape == ItemNameShape::Plain {
+            return Some(item(MemberKind::ClickhouseEntry, 0, number));
+        } else {
+            return None;
         };
         Some(ClassifiedChild { shape, ..item(kind, primary, number) })
     }
@@ -178,7 +192,7 @@ impl NamedZnode<'_> {
         if let Some((_, lifetime, kind, mode)) = KNOWN_PREFIXES.iter().find(|(prefix, ..)| *prefix == label) {
             let data = self.znode.data();
             let is_valid = match lifetime {
-                Lifetime::Ephemeral => self.session.is_some(),
+                Lifetime::Ephemeral => self.may_be_ephemeral(),
                 Lifetime::Persistent => self.session.is_none(),
                 Lifetime::Any => true,
             } && match kind {
@@ -188,19 +202,22 @@ impl NamedZnode<'_> {
             };
             return is_valid.then(|| self.member(*kind, *mode, 0, number));
         }
-        let (kind, mode) = label_with_session(label, self.session?, self.znode)
+        if !self.may_be_ephemeral() {
+            return None;
+        }
+        let (kind, mode) = label_with_session(label, self.znode)
             .or_else(|| aiozk_label(label))
             .or_else(|| other_label(label))
-            .unwrap_or((MemberKind::Sequential, LockMode::Exclusive));
+            .or_else(|| self.session.map(|_| (MemberKind::Sequential, LockMode::Exclusive)))?;
         Some(self.member(kind, mode, 0, number))
     }
 
     fn unnumbered(&self) -> Option<ClassifiedChild> {
-        self.session?;
         let job = self.name.strip_suffix(TASKFLOW_CLAIM_SUFFIX).and_then(sequence::split);
-        if let Some(("job", number)) = job {
+        if let Some(("job", number)) = job.filter(|_| self.may_be_ephemeral()) {
             return Some(self.member(MemberKind::TaskflowClaim, LockMode::Exclusive, 0, number));
         }
+        self.session?;
         // In a Curator double barrier, each participant stores its address. A uuid with JSON is a service.
         let is_participant = is_uuid(self.name) && !self.znode.data().starts_with(b"{");
         let kind = if is_participant { MemberKind::CuratorParticipant } else { MemberKind::Ephemeral };
@@ -209,19 +226,29 @@ impl NamedZnode<'_> {
 }
 
 /// Labels that contain the owner of the znode: `x-<session>-` and `<session>-<node>-n_`.
-fn label_with_session(label: &str, session: SessionId, znode: &Znode) -> Option<(MemberKind, LockMode)> {
+fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMode)> {
+    // If the owner is unknown, any number of the length of a session id counts.
+    let is_owner = |text: &str, radix: u32, format: fn(i64) -> String| match znode.stat().owner() {
+        Some(session) => text == format(session.0),
+        None => text.len() >= 16 && i128::from_str_radix(text, radix).is_ok(),
+    };
+    let is_decimal_owner = |text: &str| is_owner(text, 10, |session| session.to_string());
+
     if let Some(owner) = label.strip_prefix("x-") {
         let owner = owner.strip_suffix('-')?;
-        if owner == format!("{:016x}", session.0) {
+        if owner.len() == 16 && is_owner(owner, 16, |session| format!("{session:016x}")) {
             return Some((MemberKind::NativeLock, LockMode::Exclusive));
         }
         // `WriteLock` writes these two bytes into each of its znodes. Other programs use its names without them.
         let is_write_lock = znode.data() == [0x12, 0x34] || !znode.readable();
         let kind = if is_write_lock { MemberKind::ApacheLock } else { MemberKind::ClientLock };
-        return (owner == session.0.to_string()).then_some((kind, LockMode::Exclusive));
+        return is_decimal_owner(owner).then_some((kind, LockMode::Exclusive));
     }
-    let node = label.strip_suffix("-n_")?.strip_prefix(session.0.to_string().as_str())?.strip_prefix('-')?;
-    (!node.is_empty()).then_some((MemberKind::SolrCandidate, LockMode::Candidate))
+
+    // The session id may be negative.
+    let label = label.strip_suffix("-n_")?;
+    let (owner, node) = label.split_at(label.get(1..)?.find('-')? + 1);
+    (is_decimal_owner(owner) && node.len() > 1).then_some((MemberKind::SolrCandidate, LockMode::Candidate))
 }
 
 /// `<label>-<32 hex>-` (`SequentialRecipe`).

@@ -85,7 +85,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
 
 fn owner_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
     let Some(session) = session else {
-        let detail = "the item's claim is persistent, so the console cannot tell whether a consumer is still processing the item. Find out \
+        let detail = "the item's claim has no known owner, so the console cannot tell whether a consumer is still processing the item. Find out \
                       who created the claim, or use force if processing the item twice does no harm";
         return Refusal::new(RefusalCode::OwnerAlive, detail);
     };

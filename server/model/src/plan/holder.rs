@@ -12,7 +12,7 @@ use zooscope_protocol::{
     Timestamp, ZnodePath,
 };
 
-use super::{Draft, expected_znode, identity_guards, not_allowed};
+use super::{Draft, check_readable, expected_znode, identity_guards, not_allowed};
 use crate::directory_findings::blocking_child;
 use crate::holders::describe_member;
 use crate::members::INNER_LOCK_SUFFIX;
@@ -71,6 +71,7 @@ impl<'a> LockMember<'a> {
     }
 
     pub(super) fn check_deletable(&self, state: &ClusterState) -> Result<(), Refusal> {
+        check_readable(&self.member.path, self.znode)?;
         if self.znode.child_count() > 0 {
             return Err(not_allowed(
                 "the znode has children, although contenders of this recipe have none; look at them first",

@@ -64,6 +64,18 @@ pub(crate) struct OrphanedClaim {
     pub(crate) czxid: Zxid,
 }
 
+impl Detection {
+    /// Whether the console may list its members. Otherwise they are unknown, not absent.
+    pub(super) fn is_visible(&self, directory: &Directory<'_>) -> bool {
+        let directories = match self {
+            Self::Lock(lock) if matches!(lock.rule, HolderRule::Znode { .. }) => Vec::new(),
+            Self::Lock(lock) => lock.rule.directories(directory.path),
+            Self::Queue(queue) => vec![queue.items.clone()],
+        };
+        directories.iter().filter_map(|path| directory.tree.get(path)).all(Znode::readable)
+    }
+}
+
 impl DetectedRecipe {
     fn new(recipe: &Recipe, directory: &Directory<'_>) -> Self {
         let &Recipe { names, hands_off, layout, .. } = recipe;
@@ -127,8 +139,15 @@ impl DetectedQueue {
         let first = members.and_then(|members| members.in_creation_order().next());
         let oldest = first.and_then(|name| directory.tree.get(&items)?.child(name));
         let taken_items = claims.as_ref().and_then(|claims| TakenItems::scan(directory, &items, claims));
+
+        let mut recipe = DetectedRecipe::new(recipe, directory);
+        // Only the data tells the items of Curator from those of ClickHouse.
+        if item_kind == MemberKind::CuratorItem && oldest.is_some_and(|item| !item.readable()) {
+            recipe.confidence = Confidence::Likely;
+        }
+
         Some(Self {
-            recipe: DetectedRecipe::new(recipe, directory),
+            recipe,
             kind,
             item_kind,
             depth: saturating_u32(members.map_or(0, Members::len)),
@@ -203,6 +222,10 @@ impl TakenItems {
 
     fn scan(directory: &Directory<'_>, items_path: &ZnodePath, taken: &ZnodePath) -> Option<Self> {
         let (items, claims) = (directory.tree.get(items_path)?, directory.tree.get(taken)?);
+        if !claims.readable() {
+            return None;
+        }
+
         let index = directory.member_indexes.get(taken);
         let kinds = [MemberKind::KazooTaken, MemberKind::CuratorItemLock, MemberKind::TaskflowClaim];
         let Some(members) = kinds.into_iter().find_map(|kind| index?.members(kind)) else {

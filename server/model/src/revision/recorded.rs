@@ -17,7 +17,7 @@ use super::Revision;
 use crate::catalog::Catalog;
 use crate::history::{History, StalledLease, Tenure};
 use crate::holders::HolderRule;
-use crate::members::{Declarations, inner_lock_path};
+use crate::members::Declarations;
 use crate::recipes::{DetectedLock, outer_directory};
 use crate::session_report::SessionReport;
 use crate::state::ClusterState;
@@ -222,27 +222,17 @@ fn recognition(state: &ClusterState, path: &ZnodePath) -> Option<(LockRecipe, Ho
 
 /// Adds the directories of a lock and their children.
 fn add_znodes(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock, found: &mut BTreeSet<ZnodePath>) {
-    for directory in directories(path, lock.rule) {
+    for directory in lock.rule.directories(path) {
         let children = state.tree.get(&directory).into_iter().flat_map(Znode::children);
         found.extend(children.filter_map(|(name, _)| directory.child(name).ok()));
         found.insert(directory);
     }
 }
 
-/// The directories in which a lock has its contenders: its own, and the parts of a semaphore.
-fn directories(path: &ZnodePath, rule: HolderRule) -> Vec<ZnodePath> {
-    let parts = match rule {
-        HolderRule::CuratorSemaphore => [path.child("leases").ok(), path.child("locks").ok()],
-        HolderRule::KazooSemaphore => [inner_lock_path(path), None],
-        _ => [None, None],
-    };
-    std::iter::once(path.clone()).chain(parts.into_iter().flatten()).collect()
-}
-
 fn is_lock_directory(state: &ClusterState, directory: &ZnodePath) -> bool {
     state.lock(directory).is_some()
         || outer_directory(directory).is_some_and(|path| {
-            state.lock(&path).is_some_and(|lock| directories(&path, lock.rule).contains(directory))
+            state.lock(&path).is_some_and(|lock| lock.rule.directories(&path).contains(directory))
         })
 }
 

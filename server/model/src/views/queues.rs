@@ -57,7 +57,7 @@ fn visible_depth(revision: &Revision, queue: &DetectedQueue) -> u32 {
     let visible = directory(&revision.tree).unwrap_or_default();
     let index = revision.catalog.member_indexes.get(&queue.items);
     let is_item = |name: &Name, znode: &Znode| {
-        let classified = index.and_then(|index| index.classify(name, znode));
+        let classified = index.and_then(|index| index.classify(&queue.items, name, znode));
         classified.is_some_and(|child| child.kind == queue.item_kind)
     };
     let changes = all.diff(&visible);

@@ -54,7 +54,7 @@ fn hands_off(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
     let znode = revision.tree.get(path)?;
     let mut indexes = revision.catalog.member_indexes.clone();
     if indexes.get(path).is_some_and(|index| index.declared.is_some()) {
-        set_entry(&mut indexes, path, MemberIndex::of(znode, None));
+        set_entry(&mut indexes, path, MemberIndex::of(path, znode, None));
     }
     match detect(&Directory::at(&revision.tree, &indexes, path)?)? {
         Detection::Lock(lock) => lock.recipe.hands_off,
@@ -66,7 +66,7 @@ fn match_directory(revision: &Revision, declared: &Arc<DeclaredRecipe>, path: &Z
     const MAX_HOLDERS: usize = 3;
     let tree = &revision.tree;
     let mut found = TrialMatch { path: path.clone(), today: recipe(revision, path), ..TrialMatch::default() };
-    let index = tree.get(path).and_then(|znode| MemberIndex::of(znode, Some(declared)));
+    let index = tree.get(path).and_then(|znode| MemberIndex::of(path, znode, Some(declared)));
     let indexes: MemberIndexes = index.into_iter().map(|index| (path.clone(), index)).collect();
     let Some(directory) = Directory::at(tree, &indexes, path) else { return found };
     let members = directory.member_count(declared.member_kind());

@@ -54,11 +54,12 @@ fn join_sentences<'a>(messages: impl Iterator<Item = &'a PlanMessage>) -> String
 /// Includes the client's address and the number of its ephemeral znodes.
 fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let Some(session) = holder.session else {
-        return Remedy::refused(
-            RemedyKind::Stop,
-            "the znode is persistent, so it remains when its client ends. Its data may show who created it",
-            RefusalCode::NotAllowed,
-        );
+        let why = if holder.has_stat() {
+            "the znode is persistent, so it remains when its client ends. Its data may show who created it"
+        } else {
+            "its client is unknown: the console has no READ permission for the znode, and no server has named its owner in `dump`"
+        };
+        return Remedy::refused(RemedyKind::Stop, why, RefusalCode::NotAllowed);
     };
     let info = revision.session_report.clients.get(&session);
     let client = info.and_then(|info| info.client.clone());

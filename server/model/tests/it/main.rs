@@ -14,6 +14,7 @@ mod item_plans;
 mod layout_tree;
 mod layouts;
 mod lock_plans;
+mod private_members;
 mod properties;
 mod queue_rates;
 mod recognition;

@@ -1,0 +1,29 @@
+//! Znodes whose stat ZooKeeper withholds. Only their names are known, from the listing of their parent.
+
+use std::sync::Arc;
+
+use zooscope_protocol::{Stat, Timestamp, ZnodePath};
+
+use super::Record;
+use crate::members::{is_claim_directory, sequence};
+
+impl Record {
+    /// The record of a znode that the console may not read. `earlier` is the record at this path until now.
+    ///
+    /// If the name shows that it is still the same znode, it keeps the fields that never change: `czxid`, `ctime` and the owner. Otherwise
+    /// `ctime` is `now`.
+    pub fn private(path: &ZnodePath, earlier: Option<&Self>, now: Timestamp) -> Self {
+        let mut stat = Stat { ctime: now, version: Stat::UNKNOWN_VERSION, ..Stat::default() };
+        if let Some(earlier) = earlier.filter(|_| has_unique_name(path)) {
+            let Stat { czxid, ctime, ephemeral_owner, .. } = earlier.stat;
+            stat = Stat { czxid, ctime, ephemeral_owner, ..stat };
+        }
+
+        Self { stat, data: Arc::default(), readable: false }
+    }
+}
+
+/// Whether a path is never used for a second znode, because it ends with a sequence number. Claims repeat the name of their item.
+pub fn has_unique_name(path: &ZnodePath) -> bool {
+    sequence::split(path.name()).is_some() && !path.parent().is_some_and(|parent| is_claim_directory(&parent))
+}
