@@ -17,6 +17,8 @@ pub struct LockRecords {
     pub(super) gaps: Vec<RecordingGap>,
     moment: RecordedMoment,
     contenders: BTreeMap<(ZnodePath, Zxid), ZnodeRecord>,
+    /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
+    superseded: Vec<ZnodeRecord>,
 }
 
 impl LockRecords {
@@ -28,11 +30,12 @@ impl LockRecords {
             gaps: Vec::new(),
             moment: RecordedMoment::default(),
             contenders: BTreeMap::new(),
+            superseded: Vec::new(),
         }
     }
 
     pub(super) fn contender_count(&self) -> usize {
-        self.contenders.len()
+        self.contenders.len() + self.superseded.len()
     }
 
     /// Whether a contender has not ended yet, so that later files must be read.
@@ -54,6 +57,10 @@ impl LockRecords {
             self.moment.znodes.insert(record.path.clone(), record.znode.clone());
             let ZnodeRecord { acquired, is_observed, until, end, .. } = record;
             let key = (record.path.clone(), record.znode.record.stat.czxid);
+            if self.contenders.get(&key).is_some_and(|earlier| !continues(earlier, &record)) {
+                self.superseded.extend(self.contenders.remove(&key));
+            }
+
             let contender = self.contenders.entry(key).or_insert(record);
             if contender.acquired.is_none() && acquired.is_some() {
                 contender.acquired = acquired;
@@ -70,8 +77,8 @@ impl LockRecords {
 
     /// The timeline with at most `limit` contenders. `member` finds those that the caller may see.
     pub fn timeline(self, limit: usize, member: impl Fn(&ZnodePath) -> Option<Member>) -> LockTimeline {
-        let Self { lock, from, to, gaps, contenders, .. } = self;
-        let visible = contenders.into_values().filter_map(|contender| {
+        let Self { lock, from, to, gaps, contenders, superseded, .. } = self;
+        let visible = superseded.into_iter().chain(contenders.into_values()).filter_map(|contender| {
             let member = member(&contender.path)?;
             Some((contender, member))
         });
@@ -89,6 +96,15 @@ impl LockRecords {
         let left_out = u32::try_from(left_out).unwrap_or(u32::MAX);
         LockTimeline { path: lock, from, to, contenders, left_out, gaps, durations, long_wait_ms: None }
     }
+}
+
+/// Whether a record describes the same wait or hold as an earlier one of its znode. It does not if the znode was gone in between, or
+/// if a holder waits again.
+fn continues(earlier: &ZnodeRecord, record: &ZnodeRecord) -> bool {
+    let was_gone = earlier.is_end_observed && earlier.until.is_some_and(|until| until < record.since);
+    let waits_again = earlier.acquired.is_some()
+        && record.acquired.is_none_or(|at| at > record.since.max(earlier.until.unwrap_or(at)));
+    !was_gone && !waits_again
 }
 
 fn recorded_contender(record: &ZnodeRecord, member: Member) -> RecordedContender {

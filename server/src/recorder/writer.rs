@@ -147,6 +147,7 @@ impl RecordingThread {
     /// Writes the changes since the last recorded revision.
     fn record(&mut self, missed: u64) -> Result<(), Error> {
         let (newest, at) = (self.newest.clone(), self.seen_until);
+        self.check_rollback();
         let Some(recording) = &mut self.recording else { return self.resume() };
         let mut periods = self.recorder.periods.lock();
         periods.dropped += missed;
@@ -324,6 +325,17 @@ impl RecordingThread {
             let cause = DAMAGED_CAUSE.to_owned();
             self.cause = Some(cause.clone());
             periods.open_gap.get_or_insert(RecordingGap { since: recording.until, until: None, cause });
+        }
+    }
+
+    /// Begins a new file if ZooKeeper went back to an earlier state: in one file, a holder never waits again.
+    fn check_rollback(&mut self) {
+        let rollback = self.newest.info.rollback;
+        let is_new =
+            |recording: &mut Recording| rollback.is_some() && rollback != recording.revision.info.rollback;
+        if let Some(mut recording) = self.recording.take_if(is_new) {
+            recording.file.commit(recording.until).ok();
+            self.cause = Some("ZooKeeper went back to an earlier state.".to_owned());
         }
     }
 
