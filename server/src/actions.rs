@@ -341,6 +341,10 @@ impl ActionContext {
 }
 
 fn check_live(revision: &Revision) -> Result<(), Refusal> {
+    if revision.info.is_keeper() {
+        let detail = "this cluster is ClickHouse Keeper, on which the console is read-only; use clickhouse-keeper-client";
+        return Err(Refusal::new(RefusalCode::ReadOnly, detail));
+    }
     if !revision.info.status.allows_actions() {
         let detail = "the console is not up to date with the cluster; wait until its status is live again";
         return Err(Refusal::new(RefusalCode::NotLive, detail));

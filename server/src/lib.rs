@@ -198,7 +198,7 @@ pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Acti
         let recorder = Recorder::start(&config, &mirror, &demand, &retention, &tasks, &stop);
         let (poller, session_reports) = SessionPoller::new(cluster, mirror.clone(), demand.clone(), &metrics);
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
-        tasks.spawn(mirror::follow(cluster.clone(), writer, session_reports, stop.clone()));
+        tasks.spawn(mirror::follow(cluster.clone(), writer, demand.clone(), session_reports, stop.clone()));
         let monitor = Monitor::open(
             &config,
             &cluster.name,

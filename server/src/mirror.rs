@@ -1,13 +1,18 @@
-//! One cluster's tree, kept up to date by a recursive watch and batched reads.
+//! One cluster's tree, kept up to date by watches, polling and batched reads.
 //!
-//! The [`follower`] connects, scans the tree and then reads the znodes that the watch reports as changed. Only its [`Writer`]
-//! changes the tree. Everything else reads revisions through [`Mirror`].
+//! The [`follower`] connects and scans the tree. Watches and the [`poller`] then mark changed znodes as dirty, and the [`updater`] reads
+//! them again. Only the [`Writer`] changes the tree. Everything else reads revisions through [`Mirror`].
 
 mod follower;
+mod health;
 mod journal;
+mod listings;
+mod poller;
 mod reader;
+mod rollback;
 mod store;
 mod throttle;
+mod updater;
 mod values;
 
 pub use follower::follow;

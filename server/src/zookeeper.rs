@@ -10,5 +10,7 @@ mod srvr;
 pub use connect::{ConnectOptions, ConnectString, Credentials, Server, TlsFiles};
 pub use error::{Error, Reaction};
 pub use kerberos::KerberosLogin;
-pub use session::{CommitError, ConnectionState, Read, ReadResult, SessionHandle, Watch, WatchEvent, Write};
-pub use srvr::server_version;
+pub use session::{
+    ChildWatch, CommitError, ConnectionState, Read, ReadResult, SessionHandle, Watch, WatchEvent, Write,
+};
+pub use srvr::{ServerKind, ServerSoftware};

@@ -2,20 +2,26 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
+use futures::future::try_join_all;
 use futures::stream::{FuturesOrdered, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
-use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot};
+use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot, Znode};
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
 
+use super::listings::ChildEvents;
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
-use crate::zookeeper::{Error, Read, ReadResult, SessionHandle};
+use crate::clock;
+use crate::zookeeper::{ChildWatch, Error, Reaction, Read, ReadResult, SessionHandle};
 
 /// The maximum number of reads in one batch.
 const MAX_READS: usize = 1_000;
+/// The same if each read is a request of its own. A server stops reading at 1,000 open requests (`globalOutstandingLimit`).
+const MAX_SINGLE_READS: usize = 50;
 /// The maximum number of bytes of paths in one batch. ZooKeeper closes the connection if a request is larger than 1 MiB.
 const MAX_REQUEST_BYTES: usize = 256 * 1024;
 /// The expected length of a child's name: a sequential name with a GUID.
@@ -28,40 +34,91 @@ const STAT_BYTES: usize = 88;
 pub struct Reader {
     pub(super) session: SessionHandle,
     pub(super) dirty: DirtyPaths,
+    pub(super) child_events: ChildEvents,
+    limits: ReadLimits,
     in_flight: Semaphore,
     throttle: Mutex<Throttle>,
     sizer: Mutex<BatchSizer>,
+    /// Whether the server has throttled the last request.
+    is_throttled: AtomicBool,
+    /// Whether the server has refused a stat, so that it is not asked for those of other private znodes.
+    withholds_stats: AtomicBool,
+}
+
+/// The children of a directory.
+#[derive(Debug)]
+pub(super) struct Listing {
+    pub(super) path: ZnodePath,
+    /// `None` if the directory is gone or not readable.
+    pub(super) names: Option<Vec<String>>,
+    pub(super) watch: Option<ChildWatch>,
+    /// The shortest time until its next listing.
+    pub(super) cost: Duration,
 }
 
 impl Reader {
     pub(super) fn new(session: SessionHandle, limits: ReadLimits) -> Self {
+        let max_reads = if session.has_multi_read() { MAX_READS } else { MAX_SINGLE_READS };
         Self {
             session,
             dirty: DirtyPaths::default(),
+            child_events: ChildEvents::default(),
+            limits,
             in_flight: Semaphore::new(MAX_REQUESTS_IN_FLIGHT),
             throttle: Mutex::new(Throttle::new(limits)),
-            sizer: Mutex::default(),
+            sizer: Mutex::new(BatchSizer { max_reads, ..BatchSizer::default() }),
+            is_throttled: AtomicBool::new(false),
+            withholds_stats: AtomicBool::new(false),
         }
     }
 
+    /// After [`Error::NoAuth`], the mirror drops the znode's data too.
     pub async fn data(&self, path: &ZnodePath) -> Result<(Vec<u8>, Stat), Error> {
-        self.send(self.session.data(path), |(data, _)| data.len() + STAT_BYTES).await
+        let answer = self.send(1, || self.session.data(path), |(data, _)| data.len() + STAT_BYTES).await;
+        if answer == Err(Error::NoAuth) {
+            self.dirty.mark(path.clone());
+        }
+        answer
     }
 
     pub async fn acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
-        self.send(self.session.acl_and_stat(path), |_| STAT_BYTES).await
+        self.send(1, || self.session.acl_and_stat(path), |_| STAT_BYTES).await
+    }
+
+    pub(super) fn is_throttled(&self) -> bool {
+        self.is_throttled.load(Ordering::Relaxed)
     }
 
     async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
-        let results = self.send(self.session.read(reads), |results| answer_bytes(results)).await?;
+        let results = self.send_batch(reads).await?;
         self.sizer.lock().learn(&results);
         Ok(results)
     }
 
-    /// Sends a request as soon as the limits allow it. `size` returns the size of the answer.
-    async fn send<T>(
+    /// Also returns how long the batch must take to stay within the share of background work.
+    pub(super) async fn read_in_background(
         &self,
-        request: impl Future<Output = Result<T, Error>>,
+        reads: &[Read],
+    ) -> Result<(Vec<ReadResult>, Duration), Error> {
+        let results = self.send_batch(reads).await?;
+        let cost = self.limits.background_time(self.count_requests(reads), answer_bytes(&results));
+        Ok((results, cost))
+    }
+
+    async fn send_batch(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
+        self.send(self.count_requests(reads), || self.session.read(reads), |results| answer_bytes(results))
+            .await
+    }
+
+    fn count_requests(&self, reads: &[Read]) -> usize {
+        if self.session.has_multi_read() { 1 } else { reads.len() }
+    }
+
+    /// Sends requests as soon as the limits allow it, and again while the server throttles them. `size` returns the size of the answer.
+    async fn send<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        requests: usize,
+        request: impl Fn() -> F,
         size: impl FnOnce(&T) -> usize,
     ) -> Result<T, Error> {
         let permits = self.throttle.lock().limits().permits();
@@ -71,6 +128,7 @@ impl Reader {
         if let Some(due) = due {
             tokio::time::sleep_until(due.into()).await;
         }
+
         if self.throttle.lock().needs_probe() {
             let sent = Instant::now();
             // If the probe fails, the read that follows fails too and is reported.
@@ -78,10 +136,17 @@ impl Reader {
                 self.throttle.lock().record_probe(sent.elapsed());
             }
         }
+
         let sent = Instant::now();
-        let answer = request.await?;
-        self.throttle.lock().record_answer(sent, Instant::now(), size(&answer));
-        Ok(answer)
+        let attempt = || {
+            request().inspect(|answer| {
+                self.is_throttled.store(matches!(answer, Err(Error::Throttled)), Ordering::Relaxed);
+            })
+        };
+        let answer = retry_throttled(attempt).await;
+        let bytes = answer.as_ref().map_or(0, size);
+        self.throttle.lock().record_answer(sent, Instant::now(), requests, bytes);
+        answer
     }
 
     /// Reads znodes in as many batches as needed, one after the other.
@@ -95,7 +160,7 @@ impl Reader {
             let batch = self.sizer.lock().next_batch(self.batch_bytes(), &mut pending);
             let results = self.read(&batch).await?;
             for (read, result) in batch.into_iter().zip(results) {
-                let (Read::Data(path) | Read::Children(path)) = read;
+                let path = read.into_path();
                 let record = self.to_record(&path, result).await?;
                 znodes.push((path, record));
             }
@@ -103,20 +168,32 @@ impl Reader {
         Ok(znodes)
     }
 
-    /// Lists directories, one after the other. Those that are gone or not readable are left out.
-    pub(super) async fn read_children(
-        &self,
-        directories: Vec<ZnodePath>,
-    ) -> Result<Vec<(ZnodePath, Vec<String>)>, Error> {
-        let mut listings = Vec::new();
-        for path in directories {
-            match self.read(&[Read::Children(path.clone())]).await?.pop() {
-                Some(ReadResult::Children(names)) => listings.push((path, names)),
-                None | Some(ReadResult::Data(..) | ReadResult::Failed(Error::NoNode | Error::NoAuth)) => {}
-                Some(ReadResult::Failed(error)) => return Err(error),
+    /// Lists directories, and sets a child watch on those that come with `true`. The listings are in the same order.
+    pub(super) async fn list(&self, directories: Vec<(ZnodePath, bool)>) -> Result<Vec<Listing>, Error> {
+        try_join_all(directories.into_iter().map(|(path, watch)| self.list_one(path, watch))).await
+    }
+
+    async fn list_one(&self, path: ZnodePath, with_watch: bool) -> Result<Listing, Error> {
+        let request = || async {
+            if with_watch {
+                self.session.watch_children(&path).await.map(|(names, watch)| (names, Some(watch)))
+            } else {
+                self.session.children(&path).await.map(|names| (names, None))
             }
-        }
-        Ok(listings)
+        };
+        let (names, watch) = match self.send(1, request, |(names, _)| names_bytes(names)).await {
+            Ok((names, watch)) => (Some(names), watch),
+            Err(Error::NoNode | Error::NoAuth) => (None, None),
+            Err(error) => return Err(error),
+        };
+
+        let cost = self.limits.background_time(0, names.as_deref().map_or(0, names_bytes));
+        Ok(Listing { path, names, watch, cost })
+    }
+
+    pub(super) fn new_batch(&self) -> Batch {
+        let target_bytes = self.batch_bytes();
+        self.sizer.lock().new_batch(target_bytes)
     }
 
     fn batch_bytes(&self) -> usize {
@@ -131,30 +208,62 @@ impl Reader {
         }
     }
 
-    /// `None` if the znode is missing. Its stat needs no permission, so it is read even if the data is denied.
+    /// `None` if the znode is missing.
     async fn to_record(&self, path: &ZnodePath, result: ReadResult) -> Result<Option<Record>, Error> {
         match result {
             ReadResult::Data(data, stat) => {
                 let data = Arc::from(&data[..data.len().min(Tree::DATA_BYTES)]);
                 Ok(Some(Record { stat, data, readable: true }))
             }
-            ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) => Ok(None),
-            ReadResult::Failed(Error::NoAuth) => {
-                let stat = self.session.stat(path).await?;
-                Ok(stat.map(|stat| Record { stat, data: Arc::from([]), readable: false }))
-            }
+            ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) | ReadResult::Stat(_) => Ok(None),
+            ReadResult::Failed(Error::NoAuth) => Box::pin(self.private_record(path)).await,
             ReadResult::Failed(error) => Err(error),
         }
+    }
+
+    /// Servers before 3.8.4 and 3.9.2 return the stat of a znode without checking its ACL.
+    async fn private_record(&self, path: &ZnodePath) -> Result<Option<Record>, Error> {
+        if !self.withholds_stats.load(Ordering::Relaxed) {
+            match self.send(1, || self.session.stat(path), |_| STAT_BYTES).await {
+                Err(Error::NoAuth) => self.withholds_stats.store(true, Ordering::Relaxed),
+                stat => return Ok(stat?.map(|stat| Record { stat, data: Arc::from([]), readable: false })),
+            }
+        }
+        Ok(Some(Record::private(path, None, clock::now())))
+    }
+}
+
+/// Repeats a request for as long as the server throttles it, with growing pauses.
+pub(super) async fn retry_throttled<T, F>(request: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    const MAX_PAUSE: Duration = Duration::from_millis(400);
+    let mut pause = Duration::from_millis(25);
+    loop {
+        match request().await {
+            Err(error) if error.reaction() == Reaction::Retry => {}
+            answer => return answer,
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(MAX_PAUSE);
     }
 }
 
 /// The paths that have changed since they were last read.
 #[derive(Debug, Default)]
 pub(super) struct DirtyPaths {
-    paths: Mutex<BTreeSet<ZnodePath>>,
+    queue: Mutex<DirtyQueue>,
     changed: Notify,
-    /// Whether changes were missed, so that the tree must be scanned again.
-    incomplete: watch::Sender<bool>,
+    /// Why changes were missed, so that the tree must be scanned again.
+    incomplete: watch::Sender<Option<Error>>,
+}
+
+#[derive(Debug, Default)]
+struct DirtyQueue {
+    paths: BTreeSet<ZnodePath>,
+    /// When it was last empty.
+    since: Option<Instant>,
 }
 
 impl DirtyPaths {
@@ -162,57 +271,59 @@ impl DirtyPaths {
     const MAX_PATHS: usize = 500_000;
 
     pub(super) fn mark(&self, path: ZnodePath) {
-        let mut paths = self.paths.lock();
-        if paths.len() >= Self::MAX_PATHS {
-            paths.clear();
-            self.set_incomplete();
+        let mut queue = self.queue.lock();
+        if queue.paths.len() >= Self::MAX_PATHS {
+            *queue = DirtyQueue::default();
+            self.set_incomplete(Error::Client(
+                "the tree changes faster than the console may read it".to_owned(),
+            ));
         }
-        if !*self.incomplete.borrow() {
-            paths.insert(path);
+        if self.incomplete.borrow().is_none() {
+            queue.paths.insert(path);
+            queue.since.get_or_insert_with(Instant::now);
             self.changed.notify_one();
         }
     }
 
     /// Removes up to `limit` paths, parents before their children.
     pub(super) fn take(&self, limit: usize) -> Vec<ZnodePath> {
-        let mut paths = self.paths.lock();
-        if paths.len() <= limit {
-            return std::mem::take(&mut *paths).into_iter().collect();
+        let mut queue = self.queue.lock();
+        if queue.paths.len() <= limit {
+            return std::mem::take(&mut *queue).paths.into_iter().collect();
         }
-        std::iter::from_fn(|| paths.pop_first()).take(limit).collect()
+        std::iter::from_fn(|| queue.paths.pop_first()).take(limit).collect()
     }
 
-    /// Forgets all changes before a scan, which reads the whole tree.
-    pub(super) fn reset(&self) {
-        let mut paths = self.paths.lock();
-        paths.clear();
-        self.incomplete.send_replace(false);
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.paths.lock().is_empty()
+    /// No path has waited since before this time. `None` without paths.
+    pub(super) fn since(&self) -> Option<Instant> {
+        self.queue.lock().since
     }
 
     /// Waits for a changed path.
     pub(super) async fn changed(&self) {
-        while self.is_empty() {
+        while self.since().is_none() {
             self.changed.notified().await;
         }
     }
 
-    pub(super) fn set_incomplete(&self) {
-        self.incomplete.send_replace(true);
+    /// Keeps the first cause.
+    pub(super) fn set_incomplete(&self, cause: Error) {
+        self.incomplete.send_modify(|first| {
+            first.get_or_insert(cause);
+        });
     }
 
-    /// Waits until changes were missed.
-    pub(super) async fn incomplete(&self) {
+    /// Waits until changes were missed, and returns the cause.
+    pub(super) async fn incomplete(&self) -> Error {
+        let mut receiver = self.incomplete.subscribe();
         // It cannot fail: the sender is part of `self`.
-        self.incomplete.subscribe().wait_for(|incomplete| *incomplete).await.ok();
+        let cause = receiver.wait_for(Option::is_some).await.ok().and_then(|cause| cause.clone());
+        cause.unwrap_or(Error::SessionEnded)
     }
 }
 
-/// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. Returns the tree and the znodes that
-/// may not be read. `progress` gets the number of znodes that were read and that are known. Errors: the first failed request.
+/// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. Returns the tree and the directories
+/// with children that may not be read. `progress` gets the number of znodes that were read and that are known. Errors: the first failed request.
 pub(super) async fn scan(
     reader: &Arc<Reader>,
     failed_scans: u32,
@@ -220,7 +331,7 @@ pub(super) async fn scan(
     mut progress: impl FnMut(u64, u64),
 ) -> Result<(Tree, BTreeSet<ZnodePath>), Error> {
     let mut tree = TreeBuilder::new(before);
-    let mut denied = BTreeSet::new();
+    let mut private_parents = BTreeSet::new();
     let mut pending = PendingReads::default();
     pending.znodes.push_back(tree.root());
     let mut in_flight = FuturesOrdered::new();
@@ -244,10 +355,10 @@ pub(super) async fn scan(
         }
         let Some((reads, purposes, results)) = in_flight.next().await else {
             reader.throttle.lock().stop_counting();
-            return Ok((tree.finish(), denied));
+            return Ok((tree.finish(), private_parents));
         };
         for ((read, purpose), result) in reads.into_iter().zip(purposes).zip(results?) {
-            let (Read::Data(path) | Read::Children(path)) = read;
+            let path = read.into_path();
             match (purpose, result) {
                 (ReadPurpose::Children(open), ReadResult::Children(names)) => {
                     let before = pending.znodes.len();
@@ -256,13 +367,23 @@ pub(super) async fn scan(
                 }
                 (ReadPurpose::Children(open), ReadResult::Failed(Error::NoNode | Error::NoAuth)) => {
                     drop(tree.list(open, Vec::new()));
+                    reader.dirty.mark(path);
                 }
                 (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error),
-                (ReadPurpose::Children(_), ReadResult::Data(..)) => {}
+                (ReadPurpose::Children(_), ReadResult::Data(..) | ReadResult::Stat(_)) => {}
                 (ReadPurpose::Data(slot), result) => match reader.to_record(&path, result).await? {
-                    Some(record) if !record.readable => {
-                        tree.leaf(slot, record);
-                        denied.insert(path);
+                    Some(mut record) if !record.readable => {
+                        let earlier = before.get(&path);
+                        if !record.stat.is_known() {
+                            record = Record::private(&path, earlier.map(Znode::record), record.stat.ctime);
+                        }
+                        private_parents.extend(path.parent());
+
+                        // It cannot be listed, but events may have shown readable children.
+                        let names =
+                            earlier.into_iter().flat_map(Znode::children).map(|(name, _)| name.to_owned());
+                        let open = tree.open(slot, path, record);
+                        pending.znodes.extend(tree.list(open, names.collect()));
                     }
                     Some(record) if record.stat.num_children > 0 => {
                         let count = record.stat.num_children as usize;
@@ -326,12 +447,14 @@ impl PendingReads {
 struct BatchSizer {
     /// The expected size of a znode's data, learned from the answers.
     data_bytes: usize,
+    max_reads: usize,
 }
 
 /// A batch that is being filled.
 #[derive(Debug)]
-struct Batch {
+pub(super) struct Batch {
     data_bytes: usize,
+    max_reads: usize,
     target_bytes: usize,
     answer: usize,
     request: usize,
@@ -341,13 +464,14 @@ struct Batch {
 impl Default for BatchSizer {
     fn default() -> Self {
         // The size of the znodes is not known yet, so the first batches are small.
-        Self { data_bytes: 2 * 1024 }
+        Self { data_bytes: 2 * 1024, max_reads: MAX_READS }
     }
 }
 
 impl BatchSizer {
     fn new_batch(&self, target_bytes: usize) -> Batch {
-        Batch { data_bytes: self.data_bytes, target_bytes, answer: 0, request: 0, reads: 0 }
+        let Self { data_bytes, max_reads } = *self;
+        Batch { data_bytes, max_reads, target_bytes, answer: 0, request: 0, reads: 0 }
     }
 
     /// Moves paths from the front of the queue into a batch.
@@ -373,7 +497,11 @@ impl BatchSizer {
 
 impl Batch {
     fn try_add_data(&mut self, path: &ZnodePath) -> bool {
-        self.try_add(self.data_bytes + STAT_BYTES, path)
+        self.try_add_stat(path, self.data_bytes)
+    }
+
+    pub(super) fn try_add_stat(&mut self, path: &ZnodePath, data_bytes: usize) -> bool {
+        self.try_add(data_bytes + STAT_BYTES, path)
     }
 
     fn try_add_children(&mut self, path: &ZnodePath, count: usize) -> bool {
@@ -384,7 +512,7 @@ impl Batch {
     fn try_add(&mut self, answer_bytes: usize, path: &ZnodePath) -> bool {
         let answer = self.answer.saturating_add(answer_bytes);
         let request = self.request + path.as_str().len() + 16;
-        let full = answer > self.target_bytes || request > MAX_REQUEST_BYTES || self.reads == MAX_READS;
+        let full = answer > self.target_bytes || request > MAX_REQUEST_BYTES || self.reads == self.max_reads;
         if full && self.reads > 0 {
             return false;
         }
@@ -396,10 +524,15 @@ impl Batch {
 fn answer_bytes(results: &[ReadResult]) -> usize {
     let bytes = |result: &ReadResult| match result {
         ReadResult::Data(data, _) => data.len() + STAT_BYTES,
-        ReadResult::Children(names) => names.iter().map(|name| name.len() + 4).sum(),
+        ReadResult::Stat(_) => STAT_BYTES,
+        ReadResult::Children(names) => names_bytes(names),
         ReadResult::Failed(_) => 0,
     };
     results.iter().map(bytes).sum()
+}
+
+fn names_bytes(names: &[String]) -> usize {
+    names.iter().map(|name| name.len() + 4).sum()
 }
 
 #[cfg(test)]
@@ -421,7 +554,7 @@ mod tests {
         let taken: Vec<String> = dirty.take(2).iter().map(ToString::to_string).collect();
         assert_eq!(taken, ["/a", "/a/b"]);
         assert_eq!(dirty.take(10).len(), 1);
-        assert!(dirty.is_empty());
+        assert_eq!(dirty.since(), None);
     }
 
     #[tokio::test]
@@ -431,10 +564,7 @@ mod tests {
             dirty.mark(ZnodePath::parse(&format!("/{n}")).unwrap());
         }
         dirty.incomplete().await;
-        assert!(dirty.is_empty());
-        dirty.reset();
-        dirty.mark(ZnodePath::root());
-        assert_eq!(dirty.take(10).len(), 1);
+        assert_eq!(dirty.take(10), []);
     }
 
     #[test]

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use zooscope_model::{Declarations, Revision, SessionReport, Thresholds, Tree};
+use zooscope_model::{Declarations, Record, Revision, SessionReport, Thresholds, Tree, Znode};
 use zooscope_protocol::{
-    Bytes, ClusterInfo, ClusterStatus, EventKind, Node, RevisionId, Timestamp, ZnodePath, Zxid,
+    Bytes, ClusterInfo, ClusterStatus, EventKind, Node, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
 };
 
 use super::{Journal, Reader, ValueHistory};
@@ -44,7 +44,7 @@ pub struct MirrorStats {
     pub is_connected: bool,
     /// Whether the mirror follows every change.
     pub is_live: bool,
-    /// How long ago ZooKeeper last answered; `None` before the first answer.
+    /// How long ago the mirror was last known to be up to date; `None` before ZooKeeper's first answer.
     pub stale_ms: Option<u64>,
     /// How long the last scan took, from its first request until the tree was published; `None` before the first scan.
     pub scan_ms: Option<u64>,
@@ -143,25 +143,45 @@ impl Mirror {
         ChangeReceiver { mirror: self.clone(), events: self.journal().newest() }
     }
 
-    pub(super) fn record_answer(&self) {
-        *self.state.last_answer.lock() = Some(clock::now());
+    /// Records that the tree was up to date `lag` ago.
+    pub(super) fn record_answer(&self, lag: Duration) {
+        *self.state.last_answer.lock() = Some(clock::ago(lag));
     }
 
     pub(super) fn record_scan(&self, duration: Duration) {
         *self.state.scan_duration.lock() = Some(duration);
     }
 
-    /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL.
+    /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL and no stat.
     pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, Error> {
-        let session = self.session().ok_or(Error::NoAnswer)?;
+        let reader = self.reader().ok_or(Error::NoAnswer)?;
+        let session = &reader.session;
         let acl = session.acl(path).await.ok();
         let (data, stat, readable) = match session.data(path).await {
             Ok((data, stat)) => (Bytes(data), stat, true),
-            Err(Error::NoAuth) => (Bytes(Vec::new()), session.stat(path).await?.ok_or(Error::NoNode)?, false),
+            Err(Error::NoAuth) => (Bytes(Vec::new()), self.private_stat(&reader, path).await?, false),
             Err(error) => return Err(error),
         };
         let path = path.clone();
         Ok(Node { path, stat, readable, data, truncated: false, acl, recipe: None, part_of: None })
+    }
+
+    /// The stat of a znode that the console may not read. Returns only when the mirror has dropped its data, or after a second.
+    async fn private_stat(&self, reader: &Reader, path: &ZnodePath) -> Result<Stat, Error> {
+        let has_data = |revision: &Revision| revision.tree.get(path).is_some_and(Znode::readable);
+        if has_data(&self.current()) {
+            reader.dirty.mark(path.clone());
+        }
+        let revision = self.wait_for(Duration::from_secs(1), |revision| !has_data(revision)).await;
+
+        match reader.session.stat(path).await {
+            Err(Error::NoAuth) => {
+                let known = revision.tree.get(path).filter(|znode| !znode.stat().is_known());
+                Ok(known
+                    .map_or_else(|| Record::private(path, None, clock::now()).stat, |znode| *znode.stat()))
+            }
+            stat => stat?.ok_or(Error::NoNode),
+        }
     }
 
     /// Rereads znodes after an ACL change, which fires no watch.
@@ -297,9 +317,6 @@ fn describe_status(status: ClusterStatus) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_model::Record;
-    use zooscope_protocol::Stat;
-
     use super::*;
     use crate::config::{Config, Flags};
 

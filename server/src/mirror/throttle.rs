@@ -68,6 +68,14 @@ impl ReadLimits {
         ((self.bytes_per_second / self.requests_per_second) as usize).clamp(min, max)
     }
 
+    /// How long background work must take for these reads to stay within its share of the configured rates.
+    pub(super) fn background_time(&self, requests: usize, bytes: usize) -> Duration {
+        /// Each of the two pollers and each large directory gets this much. Changes have the rest.
+        const SHARE: f64 = 0.25;
+        let seconds = (requests as f64 / self.requests_per_second).max(bytes as f64 / self.bytes_per_second);
+        Duration::from_secs_f64(seconds / SHARE)
+    }
+
     /// How many of the [`MAX_REQUESTS_IN_FLIGHT`] permits a request needs: all of them if the rate is limited.
     pub(super) fn permits(&self) -> u32 {
         if self.requests_per_second >= Self::UNLIMITED { 1 } else { MAX_REQUESTS_IN_FLIGHT as u32 }
@@ -152,11 +160,12 @@ impl Throttle {
         (self.count_due, self.is_only_client) = (None, false);
     }
 
-    pub(super) fn record_answer(&mut self, sent: Instant, now: Instant, bytes: usize) {
+    /// `requests` is more than 1 if a batch was sent as single reads.
+    pub(super) fn record_answer(&mut self, sent: Instant, now: Instant, requests: usize, bytes: usize) {
         self.bytes_since_probe = self.bytes_since_probe.saturating_add(bytes);
         let ReadLimits { requests_per_second, bytes_per_second, adaptive } = self.limits();
         let interval = 1.0 / requests_per_second;
-        let mut spacing = interval.max(bytes as f64 / bytes_per_second);
+        let mut spacing = (interval * requests as f64).max(bytes as f64 / bytes_per_second);
         if let Some(idle) = self.idle_latency.filter(|_| adaptive) {
             let latency = now.saturating_duration_since(sent);
             let shortest = latency + latency.saturating_sub(idle).mul_f64(Self::PAUSE_FACTOR);
@@ -199,7 +208,7 @@ mod tests {
                 }
                 let sent = self.now;
                 self.answer(BATCH_BYTES, &queue);
-                throttle.record_answer(sent, self.now, BATCH_BYTES);
+                throttle.record_answer(sent, self.now, 1, BATCH_BYTES);
                 read += BATCH_BYTES;
             }
             read as f64 / (self.now - start).as_secs_f64() / LIMITS.bytes_per_second
@@ -327,7 +336,7 @@ mod tests {
         throttle.record_probe(Duration::from_micros(200));
         for _ in 0..100 {
             assert!(throttle.due().is_none_or(|due| due <= now) && !throttle.needs_probe());
-            throttle.record_answer(now, now + Duration::from_micros(300), 200);
+            throttle.record_answer(now, now + Duration::from_micros(300), 1, 200);
             now += Duration::from_millis(3);
         }
     }

@@ -7,7 +7,7 @@ use zooscope_model::{Difference, Record, Tree, Znode, diff};
 use zooscope_protocol::ZnodePath;
 
 /// Records the value that each change replaces, and the last value of a changed znode that is deleted. Changes that follow each other
-/// faster than the mirror reads are missed.
+/// faster than the mirror reads are missed. The values of a znode are dropped when the console may no longer read it.
 #[derive(Debug)]
 pub struct ValueHistory {
     max_bytes: usize,
@@ -37,9 +37,16 @@ impl ValueHistory {
         if self.max_bytes == 0 || before.is_same(after) {
             return;
         }
+
+        let mut has_forgotten = false;
         for Difference { path, .. } in diff(before, after) {
-            let Some(old) = before.get(&path).map(Znode::record).filter(|old| old.readable) else { continue };
             let mut values = self.values.lock();
+            if after.get(&path).is_some_and(|new| !new.readable()) {
+                has_forgotten |= values.forget(&path);
+                continue;
+            }
+
+            let Some(old) = before.get(&path).map(Znode::record).filter(|old| old.readable) else { continue };
             let is_needed = match after.get(&path) {
                 // Another znode may have been created at the same path.
                 Some(new) => old.stat.czxid == new.stat().czxid && old.stat.version != new.stat().version,
@@ -48,6 +55,11 @@ impl ValueHistory {
             if is_needed {
                 values.add(path, old.clone(), self.max_bytes);
             }
+        }
+
+        if has_forgotten {
+            let Values { by_path, oldest, .. } = &mut *self.values.lock();
+            oldest.retain(|path| by_path.contains_key(path));
         }
     }
 
@@ -59,6 +71,13 @@ impl ValueHistory {
 }
 
 impl Values {
+    /// Returns whether the znode had values. Its path stays in `oldest`.
+    fn forget(&mut self, path: &ZnodePath) -> bool {
+        let Some(values) = self.by_path.remove(path) else { return false };
+        self.bytes -= values.iter().map(|value| memory_bytes(path, value)).sum::<usize>();
+        true
+    }
+
     fn add(&mut self, path: ZnodePath, value: Record, max_bytes: usize) {
         self.bytes += memory_bytes(&path, &value);
         self.by_path.entry(path.clone()).or_default().push_back(value);
@@ -122,6 +141,23 @@ mod tests {
         history.record(&second, &Tree::default());
         assert_eq!(versions(&history, "/a"), [1, 0]);
         assert_eq!(versions(&history, "/b"), [0; 0], "it never changed");
+    }
+
+    #[test]
+    fn values_of_a_private_znode_are_dropped() {
+        let history = ValueHistory::new(10_000);
+        let paths = ["/a", "/c"];
+        let with_version = |version| {
+            paths.iter().fold(Tree::default(), |tree, znode| with_znode(&tree, znode, 1, version, b"x"))
+        };
+        history.record(&with_version(0), &with_version(1));
+
+        let mut private = with_version(1);
+        private.put(&path("/a"), Record { readable: false, ..Record::default() });
+        history.record(&with_version(1), &private);
+
+        assert_eq!(paths.map(|znode| versions(&history, znode).len()), [0, 1]);
+        assert_eq!(history.values.lock().oldest, [path("/c")]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -27,7 +27,7 @@ use zooscope_protocol::Zxid;
 
 use self::handshake::{ConnectFailure, ServerStream};
 use self::requests::forward_requests;
-use super::{ConnectOptions, Credentials, KerberosLogin, Server};
+use super::{ConnectOptions, Credentials, KerberosLogin, Server, srvr};
 use crate::telemetry::error_chain;
 
 /// Applies to all steps together until a server has opened the session.
@@ -39,11 +39,12 @@ const BUFFER_BYTES: usize = 64 * 1024;
 const MAX_REQUEST_BYTES: usize = 16 * 1024 * 1024;
 /// An event contains one path, and ZooKeeper limits requests to 1 MiB.
 const MAX_EVENT_BYTES: usize = 1024 * 1024 + 64;
-/// The client sends this instead of a session request to find a server that accepts writes.
-const ISRO_COMMAND: &[u8; 4] = b"isro";
-const MAX_ISRO_ANSWER_BYTES: u64 = 64;
+/// The four-letter words that are forwarded. The client sends `isro` to find a server that accepts writes.
+const WORDS: [&[u8; 4]; 2] = [b"isro", b"srvr"];
 /// The xid of watch events (`ClientCnxn.NOTIFICATION_XID`).
 const EVENT_XID: [u8; 4] = (-1_i32).to_be_bytes();
+/// The type of the events that only child watches get (`EventType.NodeChildrenChanged`).
+const CHILDREN_CHANGED: [u8; 4] = 4_i32.to_be_bytes();
 /// Each reply starts with its xid and the last transaction that the server has applied.
 const HEADER_BYTES: usize = 12;
 
@@ -72,6 +73,10 @@ pub(super) struct RelayState {
     pub(super) server: Mutex<Option<Server>>,
     /// The number of replies, and so of this session's requests.
     pub(super) replies: AtomicI64,
+    /// The newest transaction that a reply has named.
+    pub(super) last_zxid: AtomicI64,
+    /// Whether the session has a recursive watch. Only its events are counted: a child watch gets one at most.
+    pub(super) has_recursive_watch: AtomicBool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -110,6 +115,14 @@ impl Relay {
             tokio::spawn(stop.clone().run_until_cancelled_owned(accept(listener, Arc::new(upstream))));
         }
         Ok(Self { addresses, state, _stop: stop.drop_guard() })
+    }
+
+    /// The relay's port for the server of the newest connection. `options` are those of [`Self::start`].
+    pub(super) fn local_server(&self, options: &ConnectOptions) -> Option<Server> {
+        let connected = self.state.server.lock().clone()?;
+        let (_, address) =
+            options.connect.servers().zip(&self.addresses).find(|(server, _)| **server == connected)?;
+        Some(Server { host: address.ip().to_string(), port: address.port(), tls: false })
     }
 }
 
@@ -156,8 +169,10 @@ impl Upstream {
         client.set_nodelay(true)?;
         let mut first = [0; 4];
         client.read_exact(&mut first).await?;
-        if &first == ISRO_COMMAND {
-            return Ok(timeout(CONNECT_TIMEOUT, self.forward_isro(client)).await.unwrap_or(Ok(()))?);
+        if WORDS.contains(&&first) {
+            return Ok(timeout(CONNECT_TIMEOUT, self.forward_word(&first, client))
+                .await
+                .unwrap_or(Ok(()))?);
         }
 
         // Nothing else is forwarded before the server has answered, so that passwords only go to ZooKeeper.
@@ -182,11 +197,11 @@ impl Upstream {
         self.state.connect_failures.lock().insert(self.server.to_string(), failure.to_string());
     }
 
-    async fn forward_isro(&self, mut client: TcpStream) -> io::Result<()> {
+    async fn forward_word(&self, word: &[u8], mut client: TcpStream) -> io::Result<()> {
         let mut server = self.connect(|_| {}).await.map_err(io::Error::other)?;
-        server.write_all(ISRO_COMMAND).await?;
+        server.write_all(word).await?;
         server.flush().await?;
-        copy(&mut server.take(MAX_ISRO_ANSWER_BYTES), &mut client).await.map(drop)
+        copy(&mut server.take(srvr::MAX_ANSWER_BYTES), &mut client).await.map(drop)
     }
 
     async fn forward(&self, client: TcpStream, server: ServerStream) -> Result<(), RelayError> {
@@ -213,7 +228,6 @@ impl Upstream {
     ) -> Result<(), RelayError> {
         let mut server = BufReader::with_capacity(BUFFER_BYTES, server);
         let mut client = BufWriter::with_capacity(BUFFER_BYTES, client);
-        let mut last_zxid = Zxid::default();
         loop {
             // Flush before waiting for more.
             if server.buffer().len() < 4 + HEADER_BYTES {
@@ -233,22 +247,33 @@ impl Upstream {
             let (mut xid, mut zxid) = ([0; 4], [0; 8]);
             server.read_exact(&mut xid).await?;
             server.read_exact(&mut zxid).await?;
+
+            // An event continues with an error code and its type.
+            let mut event_start = [0; 8];
+            let event_start = if xid == EVENT_XID { &mut event_start[..] } else { &mut [] };
             if xid == EVENT_XID {
-                if length > MAX_EVENT_BYTES {
+                if !(HEADER_BYTES + event_start.len()..=MAX_EVENT_BYTES).contains(&length) {
                     return Err(RelayError::InvalidReplyLength(announced));
                 }
-                if !self.state.backlog.pending.lock().has_room() {
-                    client.flush().await?;
+                server.read_exact(event_start).await?;
+                if self.state.has_recursive_watch.load(Ordering::Relaxed)
+                    && !event_start.ends_with(&CHILDREN_CHANGED)
+                {
+                    if !self.state.backlog.pending.lock().has_room() {
+                        client.flush().await?;
+                    }
+                    let last_zxid = Zxid(self.state.last_zxid.load(Ordering::Relaxed));
+                    self.state.backlog.reserve(length, last_zxid).await?;
                 }
-                self.state.backlog.reserve(length, last_zxid).await?;
             } else {
-                last_zxid = Zxid(i64::from_be_bytes(zxid));
+                self.state.last_zxid.fetch_max(i64::from_be_bytes(zxid), Ordering::Relaxed);
                 self.state.replies.fetch_add(1, Ordering::Relaxed);
             }
             client.write_all(&length_prefix).await?;
             client.write_all(&xid).await?;
             client.write_all(&zxid).await?;
-            let rest = (length - HEADER_BYTES) as u64;
+            client.write_all(event_start).await?;
+            let rest = (length - HEADER_BYTES - event_start.len()) as u64;
             if copy_buf(&mut (&mut server).take(rest), &mut client).await? < rest {
                 client.flush().await?;
                 return Ok(());

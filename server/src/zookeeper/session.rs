@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures::future::try_join_all;
 use tokio::time::timeout;
 use zookeeper_client as zk;
 use zooscope_protocol::action::CreateMode;
@@ -11,8 +12,8 @@ use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePa
 
 use super::connect::{ConnectOptions, Credentials};
 use super::relay::{Relay, RelayState};
-use super::srvr::count_requests;
-use super::{Error, Reaction};
+use super::srvr::{count_requests, identify};
+use super::{Error, Reaction, Server, ServerKind, ServerSoftware};
 
 /// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,6 +46,9 @@ pub struct SessionHandle {
     client: zk::Client,
     purpose: Purpose,
     options: Arc<ConnectOptions>,
+    software: Arc<ServerSoftware>,
+    /// Has seen the state of the first connection.
+    first_state: zk::StateWatcher,
     // After the client, because it forwards the request that closes the session.
     pub(super) relay: Arc<Relay>,
 }
@@ -70,6 +74,10 @@ pub struct Watch {
     relay: Arc<RelayState>,
 }
 
+/// A watch for the next change of a directory's children. The server checks the ACL of the directory, not that of the child.
+#[derive(Debug)]
+pub struct ChildWatch(zk::OneshotWatcher);
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WatchEvent {
     Znode {
@@ -91,12 +99,27 @@ pub enum WatchEvent {
 pub enum Read {
     /// Data and stat.
     Data(ZnodePath),
+    /// A multi-read has no such operation, and returns the data too.
+    Stat(ZnodePath),
     Children(ZnodePath),
+}
+
+impl Read {
+    pub fn path(&self) -> &ZnodePath {
+        let (Self::Data(path) | Self::Stat(path) | Self::Children(path)) = self;
+        path
+    }
+
+    pub fn into_path(self) -> ZnodePath {
+        let (Self::Data(path) | Self::Stat(path) | Self::Children(path)) = self;
+        path
+    }
 }
 
 #[derive(Debug, Clone)]
 pub enum ReadResult {
     Data(Vec<u8>, Stat),
+    Stat(Stat),
     /// The names in no particular order.
     Children(Vec<String>),
     /// Only this read of the batch failed.
@@ -202,7 +225,21 @@ impl SessionHandle {
         if let Some(error) = failures {
             tracing::warn!(error, "connected to ZooKeeper, but another of its servers cannot be used");
         }
-        Ok(Self { client, purpose, options: Arc::new(options.clone()), relay: Arc::new(relay) })
+
+        let first_state = client.state_watcher();
+        // Through the relay, which adds TLS.
+        let software = match relay.local_server(options) {
+            Some(server) => Arc::new(identify(&server).await),
+            None => Arc::default(),
+        };
+        Ok(Self {
+            client,
+            purpose,
+            options: Arc::new(options.clone()),
+            software,
+            first_state,
+            relay: Arc::new(relay),
+        })
     }
 
     pub fn id(&self) -> SessionId {
@@ -210,7 +247,7 @@ impl SessionHandle {
     }
 
     /// The server of the connect string that it uses.
-    pub fn server(&self) -> Option<super::Server> {
+    pub fn server(&self) -> Option<Server> {
         self.relay.state.server.lock().clone()
     }
 
@@ -234,23 +271,78 @@ impl SessionHandle {
         Some(requests.wrapping_sub(self.relay.state.replies.load(Ordering::Relaxed)))
     }
 
-    /// Fails with [`Error::Unsupported`] on servers before 3.6.
-    pub async fn watch(&self) -> Result<Watch, Error> {
-        let watcher = with_timeout(self.client.watch("/", zk::AddWatchMode::PersistentRecursive)).await?;
-        Ok(Watch { watcher, relay: self.relay.state.clone() })
+    pub fn software(&self) -> &ServerSoftware {
+        &self.software
     }
 
-    /// Reads a batch in one request. The results are in the order of the reads.
-    pub async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
-        let mut reader = self.client.new_multi_reader();
-        for read in reads {
-            match read {
-                Read::Data(path) => reader.add_get_data(path.as_str())?,
-                Read::Children(path) => reader.add_get_children(path.as_str())?,
+    /// Whether [`Self::read`] needs only one request.
+    pub fn has_multi_read(&self) -> bool {
+        self.software.kind == ServerKind::Current
+    }
+
+    /// The newest transaction that the server has named in a reply.
+    pub fn last_zxid(&self) -> Zxid {
+        Zxid(self.relay.state.last_zxid.load(Ordering::Relaxed))
+    }
+
+    /// Waits until the session's first connection has ended. The client then reconnects by itself, but events are lost.
+    pub fn disconnected(&self) -> impl Future<Output = Error> + use<> {
+        let mut states = self.first_state.clone();
+        async move {
+            match states.changed().await {
+                zk::SessionState::AuthFailed => Error::AuthFailed,
+                zk::SessionState::Expired | zk::SessionState::Closed => Error::SessionEnded,
+                _ => Error::ConnectionLost,
             }
         }
-        let answers = with_timeout(reader.commit()).await?;
-        Ok(answers.into_iter().map(to_read_result).collect())
+    }
+
+    /// Only for [`ServerKind::Current`]. Fails with [`Error::Marshalling`] if the server runs `WatchManagerOptimized`.
+    pub async fn watch(&self) -> Result<Watch, Error> {
+        let has_watch = &self.relay.state.has_recursive_watch;
+        has_watch.store(true, Ordering::Relaxed);
+        let watcher = with_timeout(self.client.watch("/", zk::AddWatchMode::PersistentRecursive)).await;
+        has_watch.store(watcher.is_ok(), Ordering::Relaxed);
+        Ok(Watch { watcher: watcher?, relay: self.relay.state.clone() })
+    }
+
+    /// Lists a directory and sets a child watch on it.
+    pub async fn watch_children(&self, path: &ZnodePath) -> Result<(Vec<String>, ChildWatch), Error> {
+        let (names, watcher) = self.request(|| self.client.list_and_watch_children(path.as_str())).await?;
+        Ok((names, ChildWatch(watcher)))
+    }
+
+    /// Reads a batch: in one request if the server can, else in pipelined ones. The results are in the order of the reads.
+    pub async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
+        if !self.has_multi_read() {
+            return try_join_all(reads.iter().map(|read| self.read_one(read))).await;
+        }
+
+        let multi_read = || async {
+            let mut reader = self.client.new_multi_reader();
+            for read in reads {
+                match read {
+                    Read::Data(path) | Read::Stat(path) => reader.add_get_data(path.as_str())?,
+                    Read::Children(path) => reader.add_get_children(path.as_str())?,
+                }
+            }
+            reader.commit().await
+        };
+        Ok(self.request(multi_read).await?.into_iter().map(to_read_result).collect())
+    }
+
+    async fn read_one(&self, read: &Read) -> Result<ReadResult, Error> {
+        let result = match read {
+            Read::Data(path) => self.data(path).await.map(|(data, stat)| ReadResult::Data(data, stat)),
+            Read::Stat(path) => {
+                self.stat(path).await.and_then(|stat| stat.map(ReadResult::Stat).ok_or(Error::NoNode))
+            }
+            Read::Children(path) => self.children(path).await.map(ReadResult::Children),
+        };
+        match result {
+            Err(error @ (Error::NoNode | Error::NoAuth)) => Ok(ReadResult::Failed(error)),
+            result => result,
+        }
     }
 
     /// `None` if the znode does not exist. Since 3.8.4 and 3.9.2, it needs READ permission (ZOOKEEPER-2590).
@@ -292,7 +384,7 @@ impl SessionHandle {
 
     /// Replaces the ACL if it has this version, and returns the new stat.
     pub async fn set_acl(&self, path: &ZnodePath, acl: &[AclEntry], acl_version: i32) -> Result<Stat, Error> {
-        self.check_size(request_bytes(path, &[], acl)).await?;
+        self.check_size(request_bytes(path, &[], acl))?;
         let acl: Vec<zk::Acl> = acl.iter().map(from_acl_entry).collect();
         Ok(to_stat(&self.request(|| self.client.set_acl(path.as_str(), &acl, Some(acl_version))).await?))
     }
@@ -304,7 +396,7 @@ impl SessionHandle {
 
     /// Replaces the data if it has this version, and returns the new stat.
     pub async fn set_data(&self, path: &ZnodePath, data: &[u8], version: i32) -> Result<Stat, Error> {
-        self.check_size(request_bytes(path, data, &[])).await?;
+        self.check_size(request_bytes(path, data, &[]))?;
         Ok(to_stat(&self.request(|| self.client.set_data(path.as_str(), data, Some(version))).await?))
     }
 
@@ -320,7 +412,7 @@ impl SessionHandle {
 
     /// Executes all writes or none. Returns the paths of the created znodes.
     pub async fn commit(&self, writes: &[Write]) -> Result<Vec<ZnodePath>, CommitError> {
-        self.check_size(writes.iter().map(Write::request_bytes).sum()).await.map_err(CommitError::Failed)?;
+        self.check_size(writes.iter().map(Write::request_bytes).sum()).map_err(CommitError::Failed)?;
 
         let transaction = || async {
             match self.multi_writer(writes)?.commit().await {
@@ -366,24 +458,9 @@ impl SessionHandle {
         Ok(writer)
     }
 
-    /// Fails if the request is too large for a server before 3.6, unless the server proves to be newer.
-    async fn check_size(&self, bytes: usize) -> Result<(), Error> {
-        if bytes <= MAX_OLD_REQUEST_BYTES {
-            return Ok(());
-        }
-
-        // `srvr` has the version, but not over TLS. An old server closes the connection after `multiRead`, so use another session.
-        let probe = Self::open_writable(&self.options, self.timeout()).await?;
-        let multi_read = || async {
-            let mut reader = probe.client.new_multi_reader();
-            reader.add_get_data("/")?;
-            reader.commit().await
-        };
-        match probe.request(multi_read).await {
-            Ok(_) => Ok(()),
-            Err(Error::Unsupported) => Err(Error::TooLarge(bytes)),
-            Err(error) => Err(error),
-        }
+    fn check_size(&self, bytes: usize) -> Result<(), Error> {
+        let is_too_large = self.software.kind == ServerKind::Old && bytes > MAX_OLD_REQUEST_BYTES;
+        if is_too_large { Err(Error::TooLarge(bytes)) } else { Ok(()) }
     }
 
     /// Sends a request. Retrying is safe for writes too, because the server drops a throttled request before it executes it.
@@ -405,6 +482,13 @@ impl SessionHandle {
     /// Without credentials, the console cannot be distinguished from other clients.
     fn console_acl(&self) -> zk::Acls<'static> {
         if self.options.credentials.is_some() { zk::Acls::new(&CONSOLE_ACL) } else { zk::Acls::anyone_all() }
+    }
+}
+
+impl ChildWatch {
+    /// Also returns when the session ends.
+    pub async fn fired(self) {
+        self.0.changed().await;
     }
 }
 

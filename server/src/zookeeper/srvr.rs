@@ -1,45 +1,68 @@
-//! The four-letter word `srvr`, which every server answers by default, but not over TLS.
+//! The four-letter word `srvr`, which every server answers, whatever its whitelist says.
 
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
-use super::{ConnectString, Server};
+use super::Server;
 
-const TIMEOUT: Duration = Duration::from_secs(1);
-const MAX_ANSWER_BYTES: u64 = 64 * 1024;
+const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
+const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const MAX_ANSWER_BYTES: u64 = 64 * 1024;
 
-/// The version of the first server that answers, such as `3.8.0`.
-pub async fn server_version(connect: &ConnectString) -> Option<String> {
-    for server in connect.servers() {
-        if let Some(version) = query(server).await.as_deref().and_then(parse_version) {
-            return Some(version);
-        }
-    }
-    None
+/// The program that a server runs. The default stands for a server that did not answer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServerSoftware {
+    pub kind: ServerKind,
+    /// Such as `3.8.0`.
+    pub version: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ServerKind {
+    /// ZooKeeper 3.6 or newer.
+    #[default]
+    Current,
+    /// ZooKeeper 3.4 or 3.5. It closes the connection after a multi-read or a recursive watch.
+    Old,
+    /// ClickHouse Keeper. Its multi-read encodes errors differently (ClickHouse#58747), and its recursive events carry the path of the
+    /// watch instead of the znode's (ClickHouse#115475).
+    Keeper,
+}
+
+pub(super) async fn identify(server: &Server) -> ServerSoftware {
+    query(server, IDENTIFY_TIMEOUT).await.as_deref().and_then(parse_software).unwrap_or_default()
 }
 
 /// The number of requests that this server has received, plus the number of transactions of the ensemble: `srvr` does not count
 /// the writes that other servers forward.
 pub(super) async fn count_requests(server: &Server) -> Option<i64> {
-    parse_requests(&query(server).await?)
+    parse_requests(&query(server, COUNT_TIMEOUT).await?)
 }
 
-async fn query(server: &Server) -> Option<String> {
+async fn query(server: &Server, limit: Duration) -> Option<String> {
     if server.tls {
         return None;
     }
     let mut answer = String::new();
     let read = async { server.send_word("srvr", MAX_ANSWER_BYTES).await?.read_to_string(&mut answer).await };
-    timeout(TIMEOUT, read).await.ok()?.ok()?;
+    timeout(limit, read).await.ok()?.ok()?;
     Some(answer)
 }
 
-fn parse_version(answer: &str) -> Option<String> {
-    let rest = answer.lines().find_map(|line| line.strip_prefix("Zookeeper version: "))?;
-    let version = rest.split(['-', ',', ' ']).next()?;
-    version.starts_with(|c: char| c.is_ascii_digit()).then(|| version.to_owned())
+fn parse_software(answer: &str) -> Option<ServerSoftware> {
+    let (program, rest) = answer.lines().find_map(|line| line.split_once(" version: "))?;
+    let version = rest.trim_start_matches('v').split(['-', ',', ' ']).next()?;
+    let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
+
+    let kind = match program {
+        "ClickHouse Keeper" => ServerKind::Keeper,
+        "Zookeeper" if (numbers.next()??, numbers.next()??) < (3, 6) => ServerKind::Old,
+        "Zookeeper" => ServerKind::Current,
+        _ => return None,
+    };
+    Some(ServerSoftware { kind, version: Some(version.to_owned()) })
 }
 
 fn parse_requests(answer: &str) -> Option<i64> {
@@ -64,10 +87,28 @@ mod tests {
         ] {
             let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/server-answers");
             let answer = std::fs::read_to_string(format!("{folder}/{name}")).expect(name);
-            assert_eq!(parse_version(&answer).as_deref(), Some(version), "{name}");
+            let kind = if version == "3.4.14" { ServerKind::Old } else { ServerKind::Current };
+            assert_eq!(
+                parse_software(&answer),
+                Some(ServerSoftware { kind, version: Some(version.to_owned()) })
+            );
             assert_eq!(parse_requests(&answer), Some(requests), "{name}");
         }
         let refusal = "srvr is not executed because it is not in the whitelist.";
-        assert_eq!((parse_version(refusal), parse_requests(refusal)), (None, None));
+        assert_eq!((parse_software(refusal), parse_requests(refusal)), (None, None));
+    }
+
+    #[test]
+    fn kind_follows_from_program_and_version() {
+        for (line, kind, version) in [
+            ("Zookeeper version: 3.5.9-83df9301, built on 01/06/2021 19:49 GMT", ServerKind::Old, "3.5.9"),
+            ("Zookeeper version: 3.10.0-SNAPSHOT", ServerKind::Current, "3.10.0"),
+            ("ClickHouse Keeper version: v24.8.4.13-stable-53195bc1", ServerKind::Keeper, "24.8.4.13"),
+        ] {
+            assert_eq!(
+                parse_software(line),
+                Some(ServerSoftware { kind, version: Some(version.to_owned()) })
+            );
+        }
     }
 }

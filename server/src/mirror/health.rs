@@ -1,0 +1,64 @@
+//! Checks once a second that the server answers and still follows its leader.
+
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+use zooscope_protocol::ZnodePath;
+
+use super::reader::retry_throttled;
+use crate::clock;
+use crate::zookeeper::{ConnectionState, Error, SessionHandle};
+
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// After a longer silence, one answer proves nothing. A leader that was paused and replaced answers for up to half a tick before it
+/// notices that it has no followers (`Leader.lead`).
+const LONG_SILENCE: Duration = Duration::from_secs(4);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Health {
+    Healthy,
+    Unresponsive,
+    Throttling,
+}
+
+/// Sends the result of each probe, until it is dropped.
+pub(super) async fn probe_health(session: SessionHandle, results: watch::Sender<Health>) {
+    let mut seconds = clock::ticks(PROBE_INTERVAL);
+    let mut last_answer = Instant::now();
+    loop {
+        seconds.tick().await;
+
+        let (throttled, is_throttled) = watch::channel(false);
+        let probe = retry_throttled(|| async {
+            let answer = catch_up(&session).await;
+            throttled.send_replace(answer == Err(Error::Throttled));
+            answer
+        });
+        let health = match timeout(PROBE_TIMEOUT, probe).await {
+            Ok(Ok(())) if last_answer.elapsed() >= LONG_SILENCE => {
+                last_answer = Instant::now();
+                seconds.reset();
+                continue;
+            }
+            Ok(Ok(())) => {
+                last_answer = Instant::now();
+                Health::Healthy
+            }
+            Err(_) if *is_throttled.borrow() => Health::Throttling,
+            Ok(Err(_)) | Err(_) => Health::Unresponsive,
+        };
+
+        results.send_replace(health);
+    }
+}
+
+/// Returns when the server has everything that its leader has. A follower answers reads alone, also for `syncLimit` ticks after it
+/// has lost its leader, but not `sync`. A read-only server has no leader, and refuses `sync`.
+pub(super) async fn catch_up(session: &SessionHandle) -> Result<(), Error> {
+    match session.connection_state() {
+        ConnectionState::ReadOnly => session.exists(&ZnodePath::root()).await.map(drop),
+        ConnectionState::Connected | ConnectionState::Disconnected => session.sync().await,
+    }
+}

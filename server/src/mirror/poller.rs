@@ -1,0 +1,144 @@
+//! Finds the changes that no watch reports, by comparing stats with the mirror. It only marks znodes as dirty.
+//!
+//! A recursive watch gets no event about a znode that the session may not read (since the fix of CVE-2024-23944), and no watch gets one
+//! about an ACL. Without a recursive watch, this is the only source of changes outside locks and queues.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tokio::time::sleep_until;
+use zooscope_model::{Tree, Znode};
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use super::{Mirror, Reader};
+use crate::clock;
+use crate::zookeeper::{Error, Read, ReadResult};
+
+/// How often the directories of locks and queues are checked, and the whole tree, unless the rates below take longer.
+const LOCKS_INTERVAL: Duration = Duration::from_millis(400);
+const TREE_INTERVAL: Duration = Duration::from_secs(4);
+/// In znodes per second.
+const LOCKS_RATE: f64 = 10_000.0;
+const TREE_RATE: f64 = 5_000.0;
+/// A batch of reads has no operation that returns only the stat. For a znode with more data, the listing of its children is cheaper.
+const MAX_DATA_BYTES: i32 = 256;
+
+#[derive(Debug)]
+pub(super) struct Poller {
+    pub(super) reader: Arc<Reader>,
+    pub(super) mirror: Mirror,
+    pub(super) has_recursive_watch: bool,
+}
+
+impl Poller {
+    /// Polls until a request fails. `scans` gets the start of each complete pass over the tree.
+    pub(super) async fn run(self, scans: watch::Sender<Timestamp>) {
+        let Err(error) = tokio::select! {
+            result = self.poll_locks() => result,
+            result = self.poll_tree(&scans) => result,
+        };
+        self.reader.dirty.set_incomplete(error);
+    }
+
+    async fn poll_locks(&self) -> Result<std::convert::Infallible, Error> {
+        let mut rounds = clock::ticks(LOCKS_INTERVAL);
+        loop {
+            rounds.tick().await;
+
+            let mut paths = self.mirror.current().coordination_paths();
+            self.check_all(LOCKS_RATE, |_| paths.pop_first()).await?;
+        }
+    }
+
+    async fn poll_tree(&self, scans: &watch::Sender<Timestamp>) -> Result<std::convert::Infallible, Error> {
+        let mut passes = clock::ticks(TREE_INTERVAL);
+        passes.reset();
+        loop {
+            passes.tick().await;
+
+            // A cursor instead of an iterator, so that a long pass keeps no old tree in memory.
+            let (started, root) = (clock::now(), ZnodePath::root());
+            let mut cursor = Some(root.clone());
+            let next = |tree: &Tree| {
+                let path = cursor.take()?;
+                cursor = tree.next_path(&root, &path);
+                Some(path)
+            };
+            self.check_all(TREE_RATE, next).await?;
+            scans.send_replace(started);
+        }
+    }
+
+    /// Checks the paths in batches, within `znodes_per_second` and a share of the read budget.
+    async fn check_all(
+        &self,
+        znodes_per_second: f64,
+        mut next_path: impl FnMut(&Tree) -> Option<ZnodePath>,
+    ) -> Result<(), Error> {
+        let mut left_over = None;
+        loop {
+            let started = Instant::now();
+            let reads = self.next_batch(&mut left_over, &mut next_path);
+            if reads.is_empty() {
+                return Ok(());
+            }
+
+            let (results, cost) = self.reader.read_in_background(&reads).await?;
+            self.mark_differences(&reads, &results);
+
+            let pause = cost.max(Duration::from_secs_f64(reads.len() as f64 / znodes_per_second));
+            sleep_until((started + pause).into()).await;
+        }
+    }
+
+    /// `left_over` is the path that did not fit into the previous batch.
+    fn next_batch(
+        &self,
+        left_over: &mut Option<ZnodePath>,
+        next_path: &mut impl FnMut(&Tree) -> Option<ZnodePath>,
+    ) -> Vec<Read> {
+        let tree = &self.mirror.current().tree;
+        let mut batch = self.reader.new_batch();
+        let mut reads = Vec::new();
+        while let Some(path) = left_over.take().or_else(|| next_path(tree)) {
+            let Some(znode) = tree.get(&path) else { continue };
+            let read = self.cheapest_read(path, znode);
+            let data_bytes = if matches!(read, Read::Data(_)) { znode.stat().data_length } else { 0 };
+            if !batch.try_add_stat(read.path(), usize::try_from(data_bytes).unwrap_or_default()) {
+                *left_over = Some(read.into_path());
+                break;
+            }
+            reads.push(read);
+        }
+        reads
+    }
+
+    fn cheapest_read(&self, path: ZnodePath, znode: &Znode) -> Read {
+        if !self.reader.session.has_multi_read() {
+            return Read::Stat(path);
+        }
+
+        let is_large_leaf = znode.stat().data_length > MAX_DATA_BYTES && znode.stat().num_children == 0;
+        if is_large_leaf && self.has_recursive_watch { Read::Children(path) } else { Read::Data(path) }
+    }
+
+    fn mark_differences(&self, reads: &[Read], results: &[ReadResult]) {
+        let tree = &self.mirror.current().tree;
+        for (read, result) in reads.iter().zip(results) {
+            if tree.get(read.path()).is_some_and(|znode| !matches_mirror(znode, result)) {
+                self.reader.dirty.mark(read.path().clone());
+            }
+        }
+    }
+}
+
+fn matches_mirror(znode: &Znode, result: &ReadResult) -> bool {
+    match result {
+        ReadResult::Data(_, stat) => znode.readable() && stat == znode.stat(),
+        ReadResult::Stat(stat) => stat == znode.stat(),
+        ReadResult::Children(names) => znode.readable() && names.is_empty() && znode.child_count() == 0,
+        ReadResult::Failed(Error::NoAuth) => !znode.readable(),
+        ReadResult::Failed(_) => false,
+    }
+}

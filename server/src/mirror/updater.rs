@@ -1,0 +1,409 @@
+//! Applies changes to the mirror for as long as one session lasts, and decides whether the mirror is live.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::{BoxFuture, OptionFuture};
+use futures::{FutureExt as _, TryFutureExt as _};
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+use zooscope_model::{PutResult, Record, SessionReport, Tree, Znode, has_unique_name};
+use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
+
+use super::Writer;
+use super::health::Health;
+use super::listings::{EVENT_DELAY, Listings, Reason};
+use super::poller::Poller;
+use super::reader::{Listing, Reader};
+use crate::clock;
+use crate::session_info::Demand;
+use crate::zookeeper::{ChildWatch, ConnectionState, Error};
+
+/// The maximum number of paths that are read again at once.
+const MAX_PATHS_AT_ONCE: usize = 2_000;
+const MAX_LISTINGS_AT_ONCE: usize = 16;
+/// In larger directories, only the poller notices a child that was replaced under the same name.
+const MAX_CHILDREN_REREAD: usize = 1_000;
+/// The mirror is stale while a change that it knows of has waited longer.
+const MAX_LAG: Duration = Duration::from_millis(2_250);
+const STATUS_INTERVAL: Duration = Duration::from_millis(250);
+const ROLLBACK_NOTICE_MS: u64 = 3_600_000;
+
+#[derive(Debug)]
+pub(super) struct Updater<'a> {
+    writer: &'a mut Writer,
+    reader: &'a Arc<Reader>,
+    session_info: &'a Demand,
+    health: Health,
+    /// The directories with children that the console may not read.
+    private_parents: BTreeSet<ZnodePath>,
+    /// Whether the tree has unpublished znodes without a known owner.
+    needs_owners: bool,
+    listings: Listings,
+    /// A task ends when its watch has fired. A watch is never dropped before that, because 3.4 cannot remove one.
+    child_watches: HashMap<ZnodePath, AbortOnDropHandle<()>>,
+    /// When the oldest change of the current read was noticed.
+    reading_since: Option<Instant>,
+    /// The start and the end of the scan, until the changes during it are applied.
+    scan: Option<(Instant, Instant)>,
+}
+
+enum Answer {
+    Znodes(Vec<(ZnodePath, Option<Record>)>),
+    Listings(Vec<Reason>, Vec<Listing>),
+}
+
+impl<'a> Updater<'a> {
+    /// Continues a scan whose tree the writer has published.
+    pub(super) fn new(
+        writer: &'a mut Writer,
+        reader: &'a Arc<Reader>,
+        session_info: &'a Demand,
+        private_parents: BTreeSet<ZnodePath>,
+        scan_started: Instant,
+    ) -> Self {
+        Self {
+            writer,
+            reader,
+            session_info,
+            health: Health::Healthy,
+            private_parents,
+            needs_owners: false,
+            listings: Listings::default(),
+            child_watches: HashMap::new(),
+            reading_since: None,
+            scan: Some((scan_started, Instant::now())),
+        }
+    }
+
+    /// Runs until something fails, and returns the error. [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
+    pub(super) async fn run(
+        mut self,
+        mut health: watch::Receiver<Health>,
+        session_reports: &mut watch::Receiver<Arc<SessionReport>>,
+    ) -> Error {
+        let dirty = &self.reader.dirty;
+        let (_poller, mut scans) = self.start();
+
+        // There is at most one read at a time, so that answers are applied in the server's order.
+        let mut reading: Option<BoxFuture<'a, Result<Answer, Error>>> = None;
+        let mut listing_ticks = clock::ticks(EVENT_DELAY);
+        let mut status_ticks = clock::ticks(STATUS_INTERVAL);
+        let mut seconds = clock::ticks(Duration::from_secs(1));
+        loop {
+            self.health = *health.borrow();
+            reading = reading.or_else(|| self.next_read());
+            self.update_status();
+
+            tokio::select! {
+                error = dirty.incomplete() => return error,
+                Some(answer) = OptionFuture::from(reading.as_mut()), if reading.is_some() => {
+                    reading = None;
+                    if let Err(error) = answer.and_then(|answer| self.apply(answer)) {
+                        return error;
+                    }
+                }
+                () = dirty.changed(), if reading.is_none() => {}
+                _ = listing_ticks.tick(), if !self.listings.is_empty() => {
+                    self.listings.verify(&self.reader.child_events, &self.writer.tree, Instant::now());
+                }
+                Ok(()) = session_reports.changed() => {
+                    let report = session_reports.borrow_and_update().clone();
+                    self.apply_owners(&report);
+                    self.writer.publish_session_report(report);
+                }
+                Ok(()) = health.changed() => {
+                    self.health = *health.borrow_and_update();
+                    self.record_answer();
+                }
+                Ok(()) = scans.changed() => self.record_scan(*scans.borrow_and_update()),
+                _ = status_ticks.tick() => {}
+                _ = seconds.tick() => self.tick(),
+            }
+        }
+    }
+
+    /// Starts the poller. Returns its task, and the start times of its complete passes.
+    fn start(&mut self) -> (AbortOnDropHandle<()>, watch::Receiver<Timestamp>) {
+        // During a long scan, locks may have changed without an event.
+        if self.lag() > MAX_LAG {
+            let paths = self.writer.mirror.current().coordination_paths();
+            paths.into_iter().for_each(|path| self.reader.dirty.mark(path));
+        }
+        if !self.private_parents.is_empty() {
+            self.session_info.request_owners();
+        }
+
+        let poller = Poller {
+            reader: self.reader.clone(),
+            mirror: self.writer.mirror.clone(),
+            has_recursive_watch: self.writer.info.fallback.is_none(),
+        };
+        let (sender, scans) = watch::channel(Timestamp::default());
+        (AbortOnDropHandle::new(tokio::spawn(poller.run(sender))), scans)
+    }
+
+    /// Starts to read the znodes or the listings, whichever have waited longer.
+    fn next_read(&mut self) -> Option<BoxFuture<'a, Result<Answer, Error>>> {
+        let (reader, now) = (self.reader, Instant::now());
+        let dirty_since = reader.dirty.since();
+        let listings_since = self.listings.first_due().filter(|at| *at <= now);
+        self.reading_since = dirty_since.into_iter().chain(listings_since).min();
+        self.reading_since?;
+
+        if self.reading_since == dirty_since {
+            let paths = reader.dirty.take(MAX_PATHS_AT_ONCE);
+            return Some(reader.read_znodes(paths).map_ok(Answer::Znodes).boxed());
+        }
+
+        let with_watch = |(path, reason): (ZnodePath, Reason)| {
+            let needs_watch = reason == Reason::NewWatch || self.child_watches.contains_key(&path);
+            ((path, needs_watch), reason)
+        };
+        let (directories, reasons) =
+            self.listings.take_due(MAX_LISTINGS_AT_ONCE, now).into_iter().map(with_watch).unzip();
+        Some(reader.list(directories).map_ok(|listings| Answer::Listings(reasons, listings)).boxed())
+    }
+
+    /// Publishes an answer as one revision.
+    fn apply(&mut self, answer: Answer) -> Result<(), Error> {
+        let mut changed = false;
+        match answer {
+            Answer::Znodes(znodes) => {
+                for (path, record) in znodes {
+                    changed |= self.apply_znode(path, record)?;
+                }
+            }
+            Answer::Listings(reasons, listings) => {
+                for (reason, listing) in reasons.into_iter().zip(listings) {
+                    changed |= self.apply_listing(reason, listing);
+                }
+            }
+        }
+
+        self.record_answer();
+        if changed {
+            self.writer.publish();
+        }
+        if std::mem::take(&mut self.needs_owners) {
+            self.session_info.request_owners();
+        }
+        Ok(())
+    }
+
+    /// Returns whether the tree has changed.
+    fn apply_znode(&mut self, path: ZnodePath, record: Option<Record>) -> Result<bool, Error> {
+        let record = record.filter(|_| path.depth() <= Tree::MAX_DEPTH);
+        if record.as_ref().is_none_or(|record| !record.readable) {
+            self.reader.child_events.forget(&path);
+        }
+
+        match record {
+            None if path.is_root() => Err(Error::NoNode),
+            None => Ok(self.writer.tree.remove(&path)),
+            Some(record) if record.readable => Ok(self.put_readable(path, record)),
+            Some(_) if path.is_root() => Err(Error::NoAuth),
+            Some(record) => Ok(self.put_private(path, record)),
+        }
+    }
+
+    fn put_readable(&mut self, path: ZnodePath, record: Record) -> bool {
+        let known = self.writer.tree.get(&path).filter(|znode| znode.readable());
+        let (before, after) = (known.map(|znode| *znode.stat()), record.stat);
+        let is_recreated = before.is_some_and(|before| before.czxid != after.czxid);
+        if is_recreated {
+            self.mark_children(&path);
+        }
+
+        self.listings.observe(&self.reader.child_events, &path, before.filter(|_| !is_recreated), after);
+        self.put(path, record)
+    }
+
+    fn put_private(&mut self, path: ZnodePath, mut record: Record) -> bool {
+        let known = self.writer.tree.get(&path);
+        if !record.stat.is_known() {
+            if known.is_some_and(|znode| !znode.stat().is_known()) {
+                return false;
+            }
+            record = Record::private(&path, known.map(Znode::record), record.stat.ctime);
+            self.needs_owners = true;
+        }
+
+        // Its children have ACLs of their own, which are often changed at the same time.
+        if known.is_some_and(Znode::readable) {
+            self.mark_children(&path);
+        }
+        self.private_parents.extend(path.parent());
+        self.writer.info.has_private_znodes = true;
+        self.put(path, record)
+    }
+
+    fn mark_children(&self, path: &ZnodePath) {
+        let children = self.writer.tree.get(path).into_iter().flat_map(Znode::children);
+        children
+            .filter_map(|(name, _)| path.child(name).ok())
+            .for_each(|child| self.reader.dirty.mark(child));
+    }
+
+    fn put(&mut self, path: ZnodePath, record: Record) -> bool {
+        match self.writer.tree.put(&path, record) {
+            PutResult::Created | PutResult::Changed => true,
+            PutResult::Unchanged => false,
+            PutResult::Orphan => {
+                // The parent has just been created or deleted: read both again.
+                path.parent().into_iter().chain([path]).for_each(|path| self.reader.dirty.mark(path));
+                false
+            }
+        }
+    }
+
+    /// Marks the children that may differ. Returns whether the tree has changed.
+    fn apply_listing(&mut self, reason: Reason, Listing { path, names, watch, cost }: Listing) -> bool {
+        let dirty = &self.reader.dirty;
+        self.listings.pause(path.clone(), cost, Instant::now());
+        if let Some(watch) = watch {
+            self.child_watches.insert(path.clone(), self.spawn_child_watch(path.clone(), watch));
+        }
+        let (Some(names), Some(directory)) = (names, self.writer.tree.get(&path)) else {
+            dirty.mark(path);
+            return false;
+        };
+
+        let listed: BTreeSet<&str> = names.iter().map(String::as_str).collect();
+        let created = listed.iter().copied().filter(|name| directory.child(name).is_none());
+        let deleted = directory.children().map(|(name, _)| name).filter(|name| !listed.contains(name));
+        let mut different = created.chain(deleted).filter_map(|name| path.child(name).ok()).peekable();
+        if different.peek().is_some() {
+            dirty.mark(path.clone());
+        }
+        different.for_each(|child| dirty.mark(child));
+
+        let may_have_replaced = reason == Reason::MissedChanges && listed.len() <= MAX_CHILDREN_REREAD;
+        may_have_replaced && self.reread_reusable_names(&path, &listed)
+    }
+
+    /// A listing does not show a child that was deleted and created again. Returns whether the tree has changed.
+    fn reread_reusable_names(&mut self, directory: &ZnodePath, names: &BTreeSet<&str>) -> bool {
+        let children = names.iter().filter_map(|name| directory.child(name).ok());
+        let mut changed = false;
+        for child in children.filter(|child| !has_unique_name(child)) {
+            if self.writer.tree.get(&child).is_some_and(|znode| !znode.stat().is_known()) {
+                self.writer.tree.put(&child, Record::private(&child, None, clock::now()));
+                self.needs_owners = true;
+                changed = true;
+            }
+            self.reader.dirty.mark(child);
+        }
+        changed
+    }
+
+    fn spawn_child_watch(&self, directory: ZnodePath, watch: ChildWatch) -> AbortOnDropHandle<()> {
+        let reader = Arc::downgrade(self.reader);
+        AbortOnDropHandle::new(tokio::spawn(async move {
+            watch.fired().await;
+            if let Some(reader) = reader.upgrade() {
+                reader.dirty.mark(directory);
+            }
+        }))
+    }
+
+    /// Watches the directories of locks and queues whose members no recursive watch reports.
+    fn renew_child_watches(&mut self) {
+        self.child_watches.retain(|_, task| !task.is_finished());
+        let has_recursive_watch = self.writer.info.fallback.is_none();
+        if has_recursive_watch && self.private_parents.is_empty() {
+            return;
+        }
+
+        for path in self.writer.mirror.current().coordination_paths() {
+            let needs_watch = !has_recursive_watch || self.private_parents.contains(&path);
+            let is_readable = self.writer.tree.get(&path).is_some_and(Znode::readable);
+            if needs_watch && is_readable && !self.child_watches.contains_key(&path) {
+                self.listings.request(path, Reason::NewWatch, Instant::now());
+            }
+        }
+    }
+
+    /// Adds the owners that the servers have reported to the znodes without a stat.
+    fn apply_owners(&mut self, report: &SessionReport) {
+        let mut changed = false;
+        for (path, owner) in &report.owners {
+            let Some(mut record) = self.writer.tree.get(path).map(|znode| znode.record().clone()) else {
+                continue;
+            };
+            // An older report may be about an earlier znode with this name.
+            let is_current = has_unique_name(path) || report.owners_at >= record.stat.ctime;
+            if !record.stat.is_known() && is_current {
+                record.stat.ephemeral_owner = owner.0;
+                changed |= self.writer.tree.put(path, record) == PutResult::Changed;
+            }
+        }
+
+        if changed {
+            self.writer.publish();
+        }
+    }
+
+    fn tick(&mut self) {
+        let has_private_child = |directory: &Znode| directory.children().any(|(_, child)| !child.readable());
+        self.private_parents.retain(|path| self.writer.tree.get(path).is_some_and(has_private_child));
+        self.renew_child_watches();
+
+        let before = self.writer.info.clone();
+        let info = &mut self.writer.info;
+        info.has_private_znodes = !self.private_parents.is_empty();
+        info.rollback.take_if(|rollback| rollback.at.millis_until(clock::now()) > ROLLBACK_NOTICE_MS);
+        if *info == before { self.writer.tick() } else { self.writer.publish() }
+    }
+
+    fn record_scan(&mut self, started: Timestamp) {
+        if let Some(fallback) = &mut self.writer.info.fallback {
+            fallback.scanned_at = started;
+            self.writer.publish();
+        }
+    }
+
+    fn record_answer(&self) {
+        if self.health == Health::Healthy {
+            self.writer.mirror.record_answer(self.lag());
+        }
+    }
+
+    /// How long the oldest change that is not in the tree has been known.
+    fn lag(&self) -> Duration {
+        let scan_started = self.scan.map(|(started, _)| started);
+        let pending =
+            [scan_started, self.reading_since, self.reader.dirty.since(), self.listings.first_due()];
+        pending.into_iter().flatten().min().map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    fn update_status(&mut self) {
+        // A busy tree is never idle, but `lag` then covers the changes that are left.
+        let is_idle = self.reading_since.is_none() && self.listings.is_empty();
+        if self.scan.take_if(|(_, ended)| is_idle || ended.elapsed() > MAX_LAG / 4).is_some() {
+            self.record_answer();
+        }
+
+        let is_behind = self.lag() > MAX_LAG;
+        let cause = match self.health {
+            Health::Unresponsive => {
+                "ZooKeeper accepts the connection and does not answer. The server is paused, overloaded or cut off from its leader."
+            }
+            Health::Throttling => THROTTLING,
+            Health::Healthy if is_behind && self.scan.is_some() => return,
+            Health::Healthy if is_behind && self.reader.is_throttled() => THROTTLING,
+            Health::Healthy if is_behind => {
+                "The tree changes faster than the console may read it; catching up."
+            }
+            Health::Healthy => {
+                let is_read_only = self.reader.session.connection_state() == ConnectionState::ReadOnly;
+                let status = if is_read_only { ClusterStatus::ReadOnly } else { ClusterStatus::Live };
+                return self.writer.set_status(status, None);
+            }
+        };
+        self.writer.set_status(ClusterStatus::Stale, Some(cause.to_owned()));
+    }
+}
+
+const THROTTLING: &str = "ZooKeeper is overloaded and throttles the console's requests.";
