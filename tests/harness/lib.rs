@@ -20,6 +20,7 @@ pub mod kdc;
 pub mod lock_fixture;
 pub mod malicious_site;
 pub mod peers;
+pub mod private;
 pub mod proxy;
 pub mod queue_fixture;
 pub mod requirements;

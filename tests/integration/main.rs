@@ -32,6 +32,7 @@ mod mirror;
 mod oidc;
 mod plans;
 mod policy;
+mod private_znodes;
 mod recognition;
 mod reconnect;
 mod release_kazoo;

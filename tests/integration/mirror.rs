@@ -80,15 +80,13 @@ async fn unreadable_znodes_are_marked() {
     zookeeper::put(&owner, "/open/inner", b"data").await;
     let console = Console::start_live(&connect).await;
     for console in [&fixture.console, &console] {
-        let rows = eventually("both are mirrored", TIMEOUT, async || {
+        eventually("both are mirrored", TIMEOUT, async || {
             let rows = console.children("/").await;
             let readable = |name: &str| rows.iter().find(|row| row.name == name).map(|row| row.readable);
             let mirrored = (readable("secret"), readable("open")) == (Some(false), Some(true));
-            if mirrored { Ok(rows) } else { Err(rows) }
+            if mirrored { Ok(()) } else { Err(rows) }
         })
         .await;
-        let secret = rows.iter().find(|row| row.name == "secret").unwrap();
-        assert_eq!(secret.num_children, 1, "reading the stat needs no permission");
         assert!(!console.node("/secret").await.unwrap().readable);
         assert_eq!(console.children("/open").await.len(), 1);
         assert_eq!(console.cluster_info().await.info.status, zooscope_protocol::ClusterStatus::Live);

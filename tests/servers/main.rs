@@ -2,8 +2,10 @@
 
 mod campaign;
 mod disconnected_consumer;
+mod fallback;
 mod kerberos;
 mod members;
+mod outages;
 mod read_only;
 mod sessions;
 mod versions;

@@ -1,0 +1,174 @@
+//! Znodes that the console may not read. ZooKeeper 3.9 sends no event about them and withholds their stat.
+
+use harness::private::{self, contend, loosen, tighten, wait_for_order};
+use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, PERSISTENT};
+use harness::{Console, Fixture, TIMEOUT, eventually};
+use serde_json::Value;
+use zookeeper_client::{Client, CreateMode};
+use zooscope_protocol::api::ZnodeValue;
+use zooscope_protocol::{Action, ClusterStatus, RefusalCode};
+
+async fn start(options: Options) -> (Fixture, Client) {
+    let fixture = Fixture::start_with(options, "").await;
+    let owner = private::client(&fixture.zookeeper.connect()).await;
+    (fixture, owner)
+}
+
+/// Waits until a directory has these children, each with its readability.
+async fn wait_for_children(console: &Console, path: &str, expected: &[(&str, bool)]) {
+    eventually(&format!("{path} has {expected:?}"), TIMEOUT, async || {
+        let rows = console.children(path).await;
+        let matches = rows.iter().map(|row| (row.name.as_str(), row.readable)).eq(expected.iter().copied());
+        if matches { Ok(()) } else { Err(rows) }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn private_znodes_come_and_go_in_one_session() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+    let session = console.cluster_info().await.info.session;
+    zookeeper::put(&owner, "/app/small", b"").await;
+    zookeeper::put(&owner, "/app/large", &[b'x'; 10_000]).await;
+    wait_for_children(console, "/app", &[("large", true), ("small", true)]).await;
+
+    let secret = private::options(CreateMode::Persistent);
+    for directory in ["/app/small", "/app/large"] {
+        owner.create(&format!("{directory}/a"), b"data", &secret).await.unwrap();
+    }
+    for directory in ["/app/small", "/app/large"] {
+        wait_for_children(console, directory, &[("a", false)]).await;
+    }
+    let node = console.node("/app/small/a").await.unwrap();
+    assert!(!node.readable && node.data.0.is_empty(), "{node:?}");
+    assert!(console.cluster_info().await.info.has_private_znodes);
+
+    // The number of children stays the same.
+    let mut replacement = owner.new_multi_writer();
+    replacement.add_delete("/app/small/a", None).unwrap();
+    replacement.add_create("/app/small/b", b"", &secret).unwrap();
+    replacement.commit().await.unwrap();
+    loosen(&owner, "/app/large/a").await;
+    wait_for_children(console, "/app/small", &[("b", false)]).await;
+    wait_for_children(console, "/app/large", &[("a", true)]).await;
+
+    let info = console.cluster_info().await.info;
+    assert_eq!(info.session, session);
+}
+
+#[tokio::test]
+async fn readable_znode_below_a_private_one_survives_a_new_scan() {
+    let (fixture, proxy) = Fixture::start_behind_proxy("").await;
+    let (console, owner) = (&fixture.console, private::client(&fixture.zookeeper.connect()).await);
+    owner.create("/app", b"", &private::options(CreateMode::Persistent)).await.unwrap();
+    owner.create("/app/lock", b"", &PERSISTENT).await.unwrap();
+    let holder = contend(&owner, "/app/lock", &EPHEMERAL_SEQUENTIAL).await;
+    wait_for_order(console, "/app/lock", std::slice::from_ref(&holder)).await;
+
+    proxy.cut();
+    let waiter = contend(&owner, "/app/lock", &EPHEMERAL_SEQUENTIAL).await;
+    proxy.heal();
+    wait_for_order(console, "/app/lock", &[holder, waiter]).await;
+}
+
+#[tokio::test]
+async fn private_members_follow_and_get_their_owners() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+    let options = private::options(CreateMode::EphemeralSequential);
+    private::assert_hand_overs_follow(console, &owner, "/lock", &options).await;
+
+    let lock = console.wait_for_lock("/lock", |lock| lock.holders[0].session.is_some()).await;
+    let holder = &lock.holders[0];
+    assert_eq!(holder.session.unwrap().to_string(), zookeeper::session_id(&owner));
+    assert_eq!(holder.identity, None);
+    let refusal = console.plan(&Action::Release(holder.into())).await.unwrap_err();
+    assert_eq!(refusal.code, RefusalCode::NoAuth, "{refusal:?}");
+}
+
+#[tokio::test]
+async fn private_lock_without_dump_is_no_warning() {
+    let options = Options { extra: vec!["4lw.commands.whitelist=srvr".to_owned()], ..zookeeper::options() };
+    let (fixture, owner) = start(options).await;
+    let options = private::options(CreateMode::EphemeralSequential);
+    zookeeper::put(&owner, "/lock", b"").await;
+    let order = [contend(&owner, "/lock", &options).await, contend(&owner, "/lock", &options).await];
+
+    wait_for_order(&fixture.console, "/lock", &order).await;
+    let lock = fixture.console.lock("/lock").await.unwrap().lock;
+    assert_eq!((lock.holders[0].session, lock.holders[0].has_stat()), (None, false));
+    assert_eq!(lock.findings, []);
+}
+
+#[tokio::test]
+async fn lock_follows_after_its_acls_are_tightened() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+    zookeeper::put(&owner, "/lock", b"").await;
+    let holder = contend(&owner, "/lock", &EPHEMERAL_SEQUENTIAL).await;
+    let waiter = contend(&owner, "/lock", &EPHEMERAL_SEQUENTIAL).await;
+    wait_for_order(console, "/lock", &[holder.clone(), waiter.clone()]).await;
+
+    tighten(&owner, &holder).await;
+    owner.delete(&holder, None).await.unwrap();
+    let last = contend(&owner, "/lock", &private::options(CreateMode::EphemeralSequential)).await;
+    wait_for_order(console, "/lock", &[waiter.clone(), last.clone()]).await;
+
+    tighten(&owner, "/lock").await;
+    eventually("the lock is no longer shown", TIMEOUT, async || {
+        console.lock("/lock").await.map_or(Ok(()), Err)
+    })
+    .await;
+    owner.delete(&waiter, None).await.unwrap();
+    loosen(&owner, "/lock").await;
+    wait_for_order(console, "/lock", &[last]).await;
+}
+
+#[tokio::test]
+async fn data_leaves_the_console_when_read_is_taken_away() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+    for path in ["/app/opened", "/app/untouched"] {
+        for (version, data) in (0..).zip(["first-secret", "second-secret"]) {
+            zookeeper::put(&owner, path, data.as_bytes()).await;
+            console.wait_for_version(path, version).await;
+        }
+    }
+    let values = async |path: &str| -> Vec<ZnodeValue> {
+        console.get_json(&format!("/clusters/test/node/values?path={path}")).await
+    };
+    let search =
+        async || console.get_json::<Value>("/clusters/test/search?q=second-secret").await.to_string();
+    assert_eq!(values("/app/opened").await.len(), 1);
+    assert!(search().await.contains("/app/opened"));
+
+    tighten(&owner, "/app/opened").await;
+    tighten(&owner, "/app/untouched").await;
+    assert!(!console.node("/app/opened").await.unwrap().readable);
+    wait_for_children(console, "/app", &[("opened", false), ("untouched", false)]).await;
+
+    assert_eq!((values("/app/opened").await, values("/app/untouched").await), (vec![], vec![]));
+    assert!(!search().await.contains("/app/"));
+    let children = console.get("/clusters/test/children?path=/app&values=true").await.text;
+    assert!(!children.contains("c2Vjb25k"), "`second` in base64: {children}");
+}
+
+#[tokio::test]
+async fn unreadable_root_is_named_as_the_cause() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    tighten(&owner, "/").await;
+    let late = Console::start(&fixture.zookeeper.connect()).await;
+
+    for console in [&fixture.console, &late] {
+        let cause = eventually("the console has failed", TIMEOUT, async || {
+            let info = console.cluster_info().await.info;
+            if info.status == ClusterStatus::Failed { Ok(info.error.unwrap()) } else { Err(info) }
+        })
+        .await;
+        assert!(cause.contains("may not read `/`"), "{cause}");
+    }
+
+    loosen(&owner, "/").await;
+    late.wait_until_live(TIMEOUT).await;
+}

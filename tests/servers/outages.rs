@@ -1,0 +1,147 @@
+//! Servers that answer, but not with the present state: a follower that is cut off, an overloaded server, a restored one.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Instant;
+
+use futures::StreamExt as _;
+use harness::ensemble::{Ensemble, Topology};
+use harness::history::{LOCK, sessions_at, wait_for_recording};
+use harness::private::{contend, wait_for_order};
+use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options};
+use harness::{Console, Fixture, TIMEOUT, eventually};
+use serde_json::Value;
+use tokio_util::task::AbortOnDropHandle;
+use zookeeper_client::Client;
+use zooscope::clock;
+use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::{ClusterInfo, ClusterStatus};
+
+async fn wait_for_info(console: &Console, what: &str, check: impl Fn(&ClusterInfo) -> bool) -> ClusterInfo {
+    eventually(what, TIMEOUT, async || {
+        let info = console.cluster_info().await.info;
+        if check(&info) { Ok(info) } else { Err(info) }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn follower_that_is_cut_off_makes_the_mirror_stale() {
+    // The follower itself notices the cut only after a minute.
+    let options = Options { extra: vec!["syncLimit=120".to_owned()], ..Ensemble::options() };
+    let ensemble = Ensemble::start_with(options, Topology { proxied: true, ..Topology::default() }).await;
+    let ([follower, _], leader) = (ensemble.followers().await, ensemble.leader().await);
+    let console = Console::start_live(&ensemble.servers[follower].connect()).await;
+    let client = zookeeper::client(&ensemble.servers[leader].connect()).await;
+    zookeeper::put(&client, LOCK, b"").await;
+    let holder = contend(&client, LOCK, &EPHEMERAL_SEQUENTIAL).await;
+    let waiter = contend(&client, LOCK, &EPHEMERAL_SEQUENTIAL).await;
+    wait_for_order(&console, LOCK, &[holder.clone(), waiter.clone()]).await;
+
+    ensemble.cut_off(follower);
+    let cut_at = Instant::now();
+    client.delete(&holder, None).await.unwrap();
+    let info =
+        wait_for_info(&console, "the mirror is stale", |info| info.status == ClusterStatus::Stale).await;
+    harness::print_line(&format!("a cut-off follower was stale after {:.1?}", cut_at.elapsed()));
+    assert!(info.error.as_deref().unwrap().contains("cut off from its leader"), "{info:?}");
+
+    ensemble.heal();
+    console.wait_until_live(TIMEOUT).await;
+    wait_for_order(&console, LOCK, &[waiter]).await;
+}
+
+/// Keeps the server's queue full, and ignores that most of these writes are throttled.
+async fn overload(client: Client) {
+    let writes = futures::stream::repeat_with(|| client.set_data("/", b"", None));
+    writes.buffer_unordered(2_000).count().await;
+}
+
+#[tokio::test]
+async fn throttled_console_keeps_its_session() {
+    let flags = ["-Dzookeeper.throttled_op_wait_time=1", "-Dzookeeper.request_throttle_max_requests=1"];
+    let options = Options { java: flags.map(str::to_owned).to_vec(), ..zookeeper::options() };
+    let fixture = Fixture::start_with(options, "").await;
+    let (console, client) = (&fixture.console, fixture.client().await);
+    let session = console.cluster_info().await.info.session;
+
+    let load = AbortOnDropHandle::new(tokio::spawn(overload(client.clone())));
+    let is_overloaded =
+        |info: &ClusterInfo| info.error.as_ref().is_some_and(|cause| cause.contains("throttles"));
+    let info = wait_for_info(console, "the status names the overload", is_overloaded).await;
+    assert_eq!(info.status, ClusterStatus::Stale);
+    drop(load);
+
+    let create = async || client.create("/after", b"", &zookeeper::PERSISTENT).await;
+    eventually("a znode is created", TIMEOUT, create).await;
+    console.wait_for_znode("/after").await;
+    assert_eq!(console.wait_until_live(TIMEOUT).await.info.session, session);
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    std::fs::remove_dir_all(to).ok();
+    assert!(Command::new("cp").arg("-R").args([from, to]).status().unwrap().success());
+}
+
+#[tokio::test]
+async fn restored_server_is_reported_and_the_past_stays_right() {
+    // The sessions of the backup outlive the test.
+    let options = Options {
+        extra: vec!["minSessionTimeout=120000".to_owned(), "maxSessionTimeout=120000".to_owned()],
+        ..zookeeper::options()
+    };
+    let mut fixture = Fixture::start_with(options, "").await;
+    let (first, second) = (fixture.client().await, fixture.client().await);
+    let start = wait_for_recording(&fixture.console).await.since.unwrap();
+    zookeeper::put(&first, LOCK, b"").await;
+    let order = [
+        contend(&first, LOCK, &EPHEMERAL_SEQUENTIAL).await,
+        contend(&second, LOCK, &EPHEMERAL_SEQUENTIAL).await,
+    ];
+    wait_for_order(&fixture.console, LOCK, &order).await;
+    let (data, backup) =
+        (fixture.zookeeper.directory().join("data"), fixture.zookeeper.directory().join("backup"));
+    copy_folder(&data, &backup);
+
+    first.delete(&order[0], None).await.unwrap();
+    wait_for_order(&fixture.console, LOCK, &order[1..]).await;
+    let after_hand_over = clock::now();
+    let second_alone = [zookeeper::session_id(&second)];
+    assert_eq!(sessions_at(&fixture.console, after_hand_over).await, second_alone);
+
+    fixture.zookeeper.kill9();
+    copy_folder(&backup, &data);
+    fixture.zookeeper.restart().await.unwrap();
+    let console = &fixture.console;
+    wait_for_info(console, "the rollback is reported", |info| info.rollback.is_some()).await;
+    wait_for_order(console, LOCK, &order).await;
+    assert!(
+        console.get_json::<Value>("/clusters/test/findings").await.to_string().contains("zxid_went_back")
+    );
+
+    assert_eq!(sessions_at(console, after_hand_over).await, second_alone);
+    let holds = eventually("the timeline has three holds", TIMEOUT, async || {
+        let url = format!("/clusters/test/history/lock?path={LOCK}&from={start}&to={}", clock::now());
+        let timeline: LockTimeline = console.get_json(&url).await;
+        let holds =
+            timeline.contenders.iter().filter_map(|contender| Some((contender.acquired?, contender.ended)));
+        let mut holds: Vec<_> = holds.collect();
+        holds.sort_unstable();
+        if holds.len() == 3 { Ok(holds) } else { Err(timeline) }
+    })
+    .await;
+    let ends_before_next = holds.windows(2).all(|pair| pair[0].1.is_some_and(|ended| ended <= pair[1].0));
+    assert!(ends_before_next, "{holds:?}");
+}
+
+#[tokio::test]
+async fn restart_is_no_rollback() {
+    let mut fixture = Fixture::start().await;
+    zookeeper::put(&fixture.client().await, "/kept", b"").await;
+    fixture.console.wait_for_znode("/kept").await;
+    let session = fixture.console.cluster_info().await.info.session;
+
+    fixture.zookeeper.restart().await.unwrap();
+    let is_back = |info: &ClusterInfo| info.status == ClusterStatus::Live && info.session != session;
+    assert_eq!(wait_for_info(&fixture.console, "the mirror is live again", is_back).await.rollback, None);
+}
