@@ -10,8 +10,8 @@ use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod, RecordingGap};
 use zooscope_protocol::view::Journal;
 use zooscope_protocol::{
-    AclEntry, ClusterStatus, Event, EventKind, Node, Refusal, RefusalCode, Role, Stat, Timestamp, View,
-    ZnodePath,
+    AclEntry, ClusterStatus, Event, EventKind, Fallback, Node, Refusal, RefusalCode, Role, Stat, Timestamp,
+    View, ZnodePath,
 };
 
 use crate::audit::AuditLog;
@@ -189,10 +189,10 @@ impl VisibleCluster {
         Ok(VisibleRevisions::default().get(revision, &self.visibility))
     }
 
-    /// The status of the mirror, and since when it has it.
-    pub fn status(&self) -> (ClusterStatus, Timestamp) {
+    /// The status of the mirror, since when it has it, and its fallback.
+    pub fn status(&self) -> (ClusterStatus, Timestamp, Option<Fallback>) {
         let info = &self.cluster.mirror.current().info;
-        (info.status, info.since)
+        (info.status, info.since, info.fallback)
     }
 
     pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {

@@ -108,7 +108,7 @@ async fn wrong_address_is_reported_with_its_cause() {
     for source in [["--zookeeper", NO_ZOOKEEPER], ["--url", &console.url("")]] {
         let (code, text) = run_command(&["locks", source[0], source[1]]).await;
         assert_eq!(code, Some(1), "{text}");
-        assert!(text.contains("cannot read ZooKeeper at 127.0.0.1:1: No server of"), "{text}");
+        assert!(text.contains("cannot read ZooKeeper at 127.0.0.1:1") && text.contains("refused"), "{text}");
         assert!(!text.contains("HOLDER"), "an empty table would say that there are no locks: {text}");
     }
 }

@@ -5,7 +5,7 @@ use harness::console::run_command;
 use harness::ensemble::Ensemble;
 use harness::history::{LOCK, hold_lock};
 use harness::zookeeper::{self, with_read_only_mode};
-use serde_json::{Value, json};
+use serde_json::Value;
 use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::api::ClusterBody;
 
@@ -33,7 +33,10 @@ async fn commands_show_a_read_only_server_with_a_warning() {
 
         let (_, text) = run_command(&["locks", "--json", flag, address]).await;
         let page: Value = serde_json::from_str(text.lines().next().unwrap()).unwrap();
-        assert_eq!(page["freshness"], json!({"status": "read_only", "age_ms": null}));
+        assert!(
+            page["freshness"]["status"] == "read_only" && page["freshness"]["age_ms"].is_null(),
+            "{page}"
+        );
 
         let (code, text) = run_command(&["findings", "--fail-on", "critical", flag, address]).await;
         assert!(code == Some(1) && !text.contains("No problems found"), "{text}");

@@ -23,6 +23,8 @@ pub const CSRF_HEADER: &str = "x-zooscope";
 pub const STATUS_HEADER: &str = "x-zooscope-status";
 /// The header with [`Freshness::age_ms`]. It is missing if the age is unknown.
 pub const AGE_HEADER: &str = "x-zooscope-age-ms";
+/// The header with the age of the last scan in milliseconds. Only a mirror with a [`Fallback`](crate::Fallback) has it.
+pub const SCAN_AGE_HEADER: &str = "x-zooscope-scan-age-ms";
 
 /// Whether the data of a response is live, and how old it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

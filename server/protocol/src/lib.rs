@@ -16,6 +16,7 @@ pub mod frame;
 pub mod history;
 pub mod ids;
 pub mod lock;
+pub mod notice;
 pub mod path;
 pub mod path_pattern;
 pub mod queue;

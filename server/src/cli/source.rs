@@ -1,9 +1,10 @@
 //! Tells whether the output of a command is live, and how old it is.
 
 use serde_json::{Value, json};
+use zooscope::clock;
 use zooscope_protocol::api::{DataStatus, Freshness};
 use zooscope_protocol::duration::format_duration;
-use zooscope_protocol::{ClusterInfo, ClusterStatus};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, notice};
 
 use super::{Failure, one_line};
 
@@ -48,12 +49,40 @@ impl Source {
         if !(as_json && is_expected) {
             eprintln!("{}", one_line(&self.sentence()));
         }
+        if !as_json {
+            self.notices().iter().for_each(|notice| eprintln!("{notice}"));
+        }
+    }
+
+    /// The limits of the present mirror.
+    fn notices(&self) -> Vec<String> {
+        let Some(info) = self.info.as_ref().filter(|_| self.freshness.status != DataStatus::Past) else {
+            return Vec::new();
+        };
+
+        let fallback = info.fallback.map(|fallback| {
+            let age = format_duration(fallback.scanned_at.millis_until(clock::now()));
+            let cause = notice::fallback_cause(fallback.cause);
+            format!("{cause} {} The last scan is {age} old.", notice::FALLBACK_EFFECT)
+        });
+        let keeper = info.is_keeper().then(|| notice::KEEPER_ACTIONS.to_owned());
+        let private = info.has_private_znodes.then(|| notice::PRIVATE_ZNODES.to_owned());
+        let rollback = info.rollback.map(|rollback| {
+            format!("Warning: ZooKeeper went back at {:#}. {}", rollback.at, notice::rollback(&rollback))
+        });
+        [fallback, keeper, private, rollback].into_iter().flatten().collect()
     }
 
     /// A JSON object with the additional key `freshness`, on one line.
     pub(super) fn json_line(&self, mut body: Value) -> String {
+        let mut freshness = json!(self.freshness);
+        if let Some(info) = &self.info {
+            freshness["fallback"] = json!(info.fallback);
+            freshness["rollback"] = json!(info.rollback);
+            freshness["has_private_znodes"] = info.has_private_znodes.into();
+        }
         if let Some(fields) = body.as_object_mut() {
-            fields.insert("freshness".to_owned(), json!(self.freshness));
+            fields.insert("freshness".to_owned(), freshness);
         }
         format!("{body}\n")
     }

@@ -110,8 +110,11 @@ fn locks(mut page: Page<LockBody>) -> String {
     let row = |LockBody { lock, held_ms, longest_wait_ms, .. }| {
         // If the console has not seen the hand-over, the time includes the holder's wait.
         let bound = if lock.held_seen { "" } else { "≤ " };
+        // Without a stat, the console only knows when it first saw a znode.
+        let held_ms = held_ms.filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat));
         let held = cell(held_ms.map(|ms| format!("{bound}{}", format_duration(ms))));
-        let longest_wait = duration(longest_wait_ms);
+        let wait_bound = if lock.waiters.iter().all(Member::has_stat) { "" } else { "≥ " };
+        let longest_wait = cell(longest_wait_ms.map(|ms| format!("{wait_bound}{}", format_duration(ms))));
         [cell(&lock.path), cell(lock.kind), holder(&lock), held, cell(lock.blocked), longest_wait]
     };
     table(["LOCK", "KIND", "HOLDER", "HELD", "WAITERS", "LONGEST WAIT"], page.items.into_iter().map(row))
@@ -119,7 +122,8 @@ fn locks(mut page: Page<LockBody>) -> String {
 
 pub(super) fn holder(lock: &Lock) -> String {
     let name = |member: &Member| {
-        member.identity.clone().or(member.session.map(|id| id.to_string())).unwrap_or(member.name.clone())
+        let unnamed = || if member.has_stat() { member.name.clone() } else { "owner unknown".to_owned() };
+        member.identity.clone().or(member.session.map(|id| id.to_string())).unwrap_or_else(unnamed)
     };
     let first = cell(lock.holders.first().map(name));
     if lock.held_by > 1 { format!("{first} and {} more", lock.held_by - 1) } else { first }
@@ -136,8 +140,10 @@ fn queues(page: Page<QueueBody>) -> String {
 }
 
 fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
-    let row = |Member { state, identity, session, client, created, name, .. }: &Member| {
-        let age = format_duration(created.millis_until(now));
+    let row = |member: &Member| {
+        let Member { state, identity, session, client, created, name, .. } = member;
+        let bound = if member.has_stat() { "" } else { "≥ " };
+        let age = format!("{bound}{}", format_duration(created.millis_until(now)));
         [cell(state), cell(identity), cell(session), cell(client), age, cell(name)]
     };
     let Lock { path, kind, recipe, confidence, holders, waiters, .. } = lock;
@@ -161,12 +167,14 @@ async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure>
                 found => open.extend(found?),
             }
         }
+        let known = |text: String| if child.has_stat() { text } else { "-".to_owned() };
         let Child { num_children, data_length, modified, session, .. } = child;
+        let path = if child.readable { cell(path) } else { format!("{} (no read access)", cell(path)) };
         rows.push([
-            cell(path),
-            cell(num_children),
-            cell(data_length),
-            format!("{modified:#}"),
+            path,
+            known(cell(num_children)),
+            known(cell(data_length)),
+            known(format!("{modified:#}")),
             cell(session),
         ]);
     }

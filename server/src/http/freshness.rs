@@ -8,7 +8,7 @@ use axum::http::HeaderValue;
 use axum::middleware::Next;
 use axum::response::Response;
 use serde::Deserialize;
-use zooscope_protocol::api::{AGE_HEADER, DataStatus, Freshness, STATUS_HEADER};
+use zooscope_protocol::api::{AGE_HEADER, DataStatus, Freshness, SCAN_AGE_HEADER, STATUS_HEADER};
 use zooscope_protocol::{ClusterStatus, Timestamp};
 
 use crate::app::{App, VisibleCluster};
@@ -25,6 +25,8 @@ struct Observation {
     status: ClusterStatus,
     since: Timestamp,
     stale_ms: Option<u64>,
+    /// Only with a fallback.
+    scanned_at: Option<Timestamp>,
 }
 
 pub(super) async fn add_headers(State(app): State<App>, mut request: Request, next: Next) -> Response {
@@ -35,7 +37,7 @@ pub(super) async fn add_headers(State(app): State<App>, mut request: Request, ne
 
     let (started, before) = (Instant::now(), Observation::of(&cluster));
     let mut response = next.run(request).await;
-    let freshness = match moment {
+    let freshness = match &moment {
         Some(moment) => past(&cluster, moment.at),
         None => present(before, Observation::of(&cluster), started.elapsed()),
     };
@@ -48,13 +50,16 @@ pub(super) async fn add_headers(State(app): State<App>, mut request: Request, ne
     if let Some(age_ms) = freshness.age_ms {
         headers.insert(AGE_HEADER, age_ms.into());
     }
+    if let Some(scanned_at) = before.scanned_at.filter(|_| moment.is_none()) {
+        headers.insert(SCAN_AGE_HEADER, scanned_at.millis_until(clock::now()).into());
+    }
     response
 }
 
 impl Observation {
     fn of(cluster: &VisibleCluster) -> Self {
         let stats = cluster.stats();
-        let (status, since) = cluster.status();
+        let (status, since, fallback) = cluster.status();
         let stale_ms = match status {
             ClusterStatus::Live => stats.stale_ms,
             ClusterStatus::Stale | ClusterStatus::Failed if stats.scan_ms.is_some() => {
@@ -67,7 +72,7 @@ impl Observation {
             | ClusterStatus::Scanning
             | ClusterStatus::ReadOnly => None,
         };
-        Self { status, since, stale_ms }
+        Self { status, since, stale_ms, scanned_at: fallback.map(|fallback| fallback.scanned_at) }
     }
 }
 
@@ -96,7 +101,12 @@ mod tests {
 
     #[test]
     fn change_during_a_request_is_not_live() {
-        let observe = |(status, since, stale_ms)| Observation { status, since: Timestamp(since), stale_ms };
+        let observe = |(status, since, stale_ms)| Observation {
+            status,
+            since: Timestamp(since),
+            stale_ms,
+            scanned_at: None,
+        };
         for (before, after, status, age_ms) in [
             ((Live, 1, Some(300)), (Live, 1, Some(5)), Live, Some(320)),
             ((Live, 1, Some(300)), (Live, 2, Some(5)), Stale, Some(320)),

@@ -61,6 +61,10 @@ impl Operation<'_> {
                     "required": is_required,
                     "schema": self.schemas.subschema_for::<api::DataStatus>(),
                 },
+                api::SCAN_AGE_HEADER: {
+                    "description": "Without recursive watches: the age of everything but known locks and queues, in milliseconds.",
+                    "schema": {"type": "integer", "minimum": 0},
+                },
                 api::AGE_HEADER: {
                     "description": "The greatest possible age of the data, in milliseconds. Missing if it is unknown.",
                     "schema": {"type": "integer", "minimum": 0},

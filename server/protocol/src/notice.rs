@@ -1,0 +1,28 @@
+//! The sentences about limits of a mirror, for the site and the command line.
+
+use crate::{FallbackCause, Rollback};
+
+pub const PRIVATE_ZNODES: &str =
+    "The console is not allowed to read some znodes, so it cannot see locks and queues below them.";
+/// Follows [`fallback_cause`].
+pub const FALLBACK_EFFECT: &str =
+    "Known locks and queues are watched. Everything else, also a new lock, appears with the next scan.";
+pub const KEEPER_ACTIONS: &str = "Actions are disabled on ClickHouse Keeper.";
+
+pub fn fallback_cause(cause: FallbackCause) -> &'static str {
+    match cause {
+        FallbackCause::OldServer => "ZooKeeper before 3.6 has no recursive watches.",
+        FallbackCause::WatchRefused => {
+            "The server refuses recursive watches, as it does with `WatchManagerOptimized`."
+        }
+        FallbackCause::Keeper => "The recursive watches of ClickHouse Keeper report wrong paths.",
+    }
+}
+
+pub fn rollback(rollback: &Rollback) -> String {
+    format!(
+        "The zxid changed from {:#x} to {:#x} and transactions are lost, as after a restore from a backup. \
+         Clients may believe that they hold locks which they have lost: restart them.",
+        rollback.from.0, rollback.to.0
+    )
+}
