@@ -15,7 +15,7 @@ use wasm_bindgen_futures::spawn_local;
 use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, freeze_dialog};
 use crate::app::navigation::Sidebar;
-use crate::app::outage::OutageBanner;
+use crate::app::outage::{OutageBanner, RollbackBanner};
 use crate::app::time_bar::TimeBar;
 use crate::app::top_bar::TopBar;
 use crate::browser::find_element;
@@ -139,6 +139,7 @@ fn App() -> impl IntoView {
             <TimeBar/>
             <div class="banners">
                 {when(move || unknown_cluster.read().is_none(), OutageBanner)}
+                <RollbackBanner/>
                 <FirstLookBanner/>
                 <FreezeBanner freeze_dialog_state/>
             </div>

@@ -27,9 +27,9 @@ pub(crate) mod tree;
 pub(crate) mod waits;
 
 use leptos::prelude::*;
-use zooscope_protocol::{Lock, Queue, Timestamp};
+use zooscope_protocol::{Lock, Member, Queue, Timestamp};
 
-use crate::components::{elapsed_with_level, level_of_codes, sparkline};
+use crate::components::{elapsed_with_level, level_of_codes, lower_bound_sign, sparkline};
 use crate::format::Level;
 use crate::pages::list::Row;
 
@@ -37,11 +37,16 @@ const HELD_LONG: &str = "held_long";
 const WAITING_LONG: &str = "waiting_long";
 
 fn time_held(lock: Row<Lock>) -> AnyView {
-    lock_duration(lock, |lock| lock.held_since, HELD_LONG)
+    let since =
+        |lock: &Lock| lock.held_since.filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat));
+    lock_duration(lock, since, HELD_LONG)
 }
 
 fn longest_wait(lock: Row<Lock>) -> AnyView {
-    lock_duration(lock, |lock| lock.waiting_since, WAITING_LONG)
+    let is_lower_bound =
+        move || lock.read().as_ref().is_some_and(|lock| !lock.waiters.iter().all(Member::has_stat));
+    let duration = lock_duration(lock, |lock| lock.waiting_since, WAITING_LONG);
+    view! { {lower_bound_sign(is_lower_bound)} {duration} }.into_any()
 }
 
 /// Has the colour of the lock's finding with this code.

@@ -32,13 +32,6 @@ pub const NO_EVIDENCE_BODY: &str =
     "The last known state has nothing to show here, but it may have changed since.";
 pub const NO_EVIDENCE_NOTE: &str = "Unknown without live data.";
 
-/// Starts with a capital letter and ends with a full stop.
-pub fn sentence(text: &str) -> String {
-    let mut characters = text.trim_end_matches('.').chars();
-    let first: String = characters.next().into_iter().flat_map(char::to_uppercase).collect();
-    format!("{first}{}.", characters.as_str())
-}
-
 pub const UPDATED: &str = "The console was updated. Reload this page to use the new version.";
 
 // Locks.
@@ -60,6 +53,11 @@ pub const CHOOSE_BODY: &str = "Select a znode in the tree. Use the arrow keys to
 pub const SORTED_BY_NAME: &str = "More than 10\u{202f}000 children are sorted by name.";
 pub const NOT_READABLE: &str =
     "The console is not allowed to read this znode. Its data and children are unknown.";
+
+pub const STAT_WITHHELD: &str =
+    "Unknown. Without READ permission, ZooKeeper withholds the times, versions, size and owner too.";
+pub const FIRST_SEEN: &str =
+    "A lower bound: the console cannot read the znode, and only knows when it first saw it.";
 
 // Editor.
 pub const MEMBER_NOT_EDITABLE: &str = "This znode belongs to a lock or queue. Use the actions on its page.";

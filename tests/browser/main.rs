@@ -7,6 +7,7 @@ mod appearance;
 mod approvals;
 mod audit;
 mod behind_nginx;
+mod blind_spots;
 mod bulk;
 mod busy_lists;
 mod connection;

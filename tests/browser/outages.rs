@@ -6,6 +6,7 @@ use harness::service::unused_port;
 use harness::zookeeper::{self, Options};
 use harness::{Console, Fixture};
 
+use crate::appearance::check_appearance;
 use crate::helpers::{open_screen, wait_until_live};
 
 const BANNER: &str = "[data-testid=outage]";
@@ -78,6 +79,7 @@ async fn outage_replaces_every_claim_with_a_banner() {
     }
 
     navigate(&browser, console, "overview").await;
+    check_appearance(&browser, "outage").await;
     proxy.heal();
     wait_until_live(&browser).await;
     browser.wait_until_gone(BANNER).await;
@@ -99,8 +101,9 @@ async fn wrong_address_shows_its_cause() {
     let console = Console::start(NO_ZOOKEEPER).await;
     browser.open(&console.url(&format!("/c/{CLUSTER}/overview"))).await;
     let banner =
-        browser.wait_for_texts(BANNER, &["Cannot connect to ZooKeeper", NO_ZOOKEEPER, "No server of"]).await;
+        browser.wait_for_texts(BANNER, &["Cannot connect to ZooKeeper", NO_ZOOKEEPER, "refused"]).await;
     assert!(!banner.contains("last known state"), "{banner}");
+    check_appearance(&browser, "wrong-address").await;
 
     for (screen, _) in CLAIMS {
         navigate(&browser, &console, screen).await;

@@ -1,7 +1,7 @@
-//! The banner that every page shows while the browser or the console has no live data.
+//! The banners that every page shows while there is no live data, and after ZooKeeper has lost transactions.
 
 use leptos::prelude::*;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, notice};
 
 use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose};
 use crate::state::{ClusterState, ConnectionState, Stream};
@@ -51,6 +51,26 @@ pub(crate) fn OutageBanner() -> impl IntoView {
     })
 }
 
+#[component]
+pub(crate) fn RollbackBanner() -> impl IntoView {
+    let cluster = expect_context::<ClusterState>();
+    let rollback = Memo::new(move |_| cluster.info.read().as_ref()?.rollback);
+    dynamic(move || {
+        rollback.get().map(|rollback| {
+            view! {
+                <section class="page-banner" aria-label="Lost transactions" data-testid="rollback">
+                    {icon(Icon::WARN)}
+                    <p class="grow">
+                        <span class="strong" role="alert">"ZooKeeper went back to an earlier state"</span>
+                        " · noticed " <time class="num" title=local_and_utc(rollback.at)>{local_seconds(rollback.at)}</time>
+                        <span class="banner-cause">{notice::rollback(&rollback)}</span>
+                    </p>
+                </section>
+            }
+        })
+    })
+}
+
 fn console_outage(stream: Stream, title: &'static str, cause: &str) -> Option<Outage> {
     (stream.ms_since_heartbeat() >= GRACE_PERIOD_MS).then(|| Outage {
         title,
@@ -71,6 +91,6 @@ fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
         ClusterStatus::Stale => ("No live data from ZooKeeper", text::NO_ANSWER_CAUSE),
         ClusterStatus::ReadOnly => ("ZooKeeper is read-only", text::READ_ONLY_CAUSE),
     };
-    let cause = text::sentence(info.error.as_deref().unwrap_or(usual_cause));
+    let cause = text::as_sentence(info.error.as_deref().unwrap_or(usual_cause));
     Some(Outage { title, address: info.connect.clone(), cause, since: info.since })
 }

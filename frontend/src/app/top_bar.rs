@@ -3,12 +3,14 @@
 use leptos::prelude::*;
 use zooscope_protocol::search::SearchMatch;
 use zooscope_protocol::view::{LockList, QueueList, SessionList};
-use zooscope_protocol::{Lock, Queue, View};
+use zooscope_protocol::{FallbackCause, Lock, Queue, View, notice};
 
 use crate::app::freeze::FreezeDialogState;
 use crate::app::user_menu::UserMenu;
 use crate::browser::set_focus;
-use crate::components::{CopyButton, EnvironmentLabel, Icon, dynamic, icon, path_text, when};
+use crate::components::{
+    CopyButton, EnvironmentLabel, Icon, card_dialog, dynamic, elapsed, icon, path_text, prose, when,
+};
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, History, Stream, Theme, ZnodeSearch, use_view};
@@ -24,14 +26,21 @@ pub(crate) fn TopBar(
     freeze_dialog_state: FreezeDialogState,
 ) -> impl IntoView {
     let stream = expect_context::<Stream>();
-    let read_only = move || stream.server.read().as_ref().is_some_and(|server| server.read_only);
+    let cluster = expect_context::<ClusterState>();
+    let read_only = Memo::new(move |_| {
+        if stream.server.read().as_ref().is_some_and(|server| server.read_only) {
+            return Some("Read-only mode: actions are disabled.");
+        }
+        cluster.info.read().as_ref()?.is_keeper().then_some(notice::KEEPER_ACTIONS)
+    });
     view! {
         <header class="bar">
             <ClusterSelect/>
             <EnvironmentLabel/>
             <ConnectionIndicator/>
+            <FallbackButton/>
             <RewindButton/>
-            {dynamic(move || read_only().then(|| view! { <span class="chip" title="Read-only mode: actions are disabled.">"read-only"</span> }))}
+            {dynamic(move || read_only.get().map(|reason| view! { <span class="chip" title=reason>"read-only"</span> }))}
             <div class="bar-search"><GlobalSearch/></div>
             <div class="bar-tools">
                 <CopyLinkButton/>
@@ -50,6 +59,34 @@ pub(crate) fn TopBar(
             </div>
         </header>
     }
+}
+
+/// The age of the last scan, on a server without recursive watches.
+#[component]
+fn FallbackButton() -> impl IntoView {
+    let cluster = expect_context::<ClusterState>();
+    let fallback = Memo::new(move |_| cluster.info.read().as_ref()?.fallback);
+    let cause = Memo::new(move |_| fallback.get().map(|fallback| fallback.cause));
+    let scan_age = move || elapsed(move || fallback.get().map(|fallback| fallback.scanned_at));
+    let is_open = RwSignal::new(false);
+
+    dynamic(move || {
+        let cause = cause.get()?;
+        let (explanation, is_keeper) = (notice::fallback_cause(cause), cause == FallbackCause::Keeper);
+        let dialog = move || {
+            let content = view! {
+                <p>{prose(explanation)} " " {notice::FALLBACK_EFFECT}</p>
+                <p>"The last scan is " {scan_age()} " old. " {is_keeper.then_some(notice::KEEPER_ACTIONS)}</p>
+            };
+            card_dialog("Periodic scans", "fallback-dialog", move || is_open.set(false), content)
+        };
+        Some(view! {
+            <button type="button" class="chip fallback" title=explanation data-testid="fallback" on:click=move |_| is_open.set(true)>
+                "scan" <span class="fallback-age">{scan_age()} " old"</span>
+            </button>
+            {when(move || is_open.get(), dialog)}
+        })
+    })
 }
 
 #[component]

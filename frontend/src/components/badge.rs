@@ -3,7 +3,9 @@
 use leptos::prelude::*;
 use zooscope_protocol::{Confidence, Environment, Finding, RecipeNames, ZnodePath};
 
-use crate::components::{Icon, dynamic, icon, level_class, level_mark, level_of, path_suffix, prose};
+use crate::components::{
+    Icon, dynamic, icon, level_class, level_mark, level_of, path_suffix, prose, sized_icon,
+};
 use crate::format::{Level, json_name};
 use crate::router::{Page, Router};
 use crate::state::ClusterState;
@@ -49,6 +51,14 @@ pub(crate) fn recipe_facts(
 ) -> impl IntoView + use<> {
     let (confidence, hint) = text::confidence(confidence);
     view! { <span>{kind}</span> <span>{recipe.to_string()}</span> <span title=hint>{confidence}</span> }
+}
+
+/// Marks a znode that the console may not read.
+pub(crate) fn locked_chip() -> AnyView {
+    view! {
+        <span class="chip warn locked" title=text::NOT_READABLE data-testid="locked">{sized_icon(Icon::LOCK, "11")} "no read access"</span>
+    }
+    .into_any()
 }
 
 pub(crate) fn protection_note(reason: String) -> impl IntoView {

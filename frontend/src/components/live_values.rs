@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::{ClientInfo, Timestamp};
 
-use crate::components::level_class;
+use crate::components::{level_class, when};
 use crate::format::{
     Level, TextPart, format_countdown, format_duration_seconds, format_time, format_timestamp, or_unknown,
     polyline_points, split_timestamps,
@@ -18,6 +18,11 @@ pub(crate) fn elapsed(moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'st
 
 pub(crate) fn age(moment: Timestamp) -> impl IntoView {
     elapsed(move || Some(moment))
+}
+
+/// Precedes the age of a znode whose stat ZooKeeper withholds.
+pub(crate) fn lower_bound_sign(is_shown: impl Fn() -> bool + Send + Sync + 'static) -> AnyView {
+    when(is_shown, || view! { <span title=text::FIRST_SEEN>"≥\u{a0}"</span> }).into_any()
 }
 
 /// The server decides which durations are too long.

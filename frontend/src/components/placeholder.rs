@@ -1,6 +1,7 @@
 //! Placeholders for missing content.
 
 use leptos::prelude::*;
+use zooscope_protocol::notice;
 
 use crate::components::{Icon, button, dynamic, sized_icon};
 use crate::connection_status::ConnectionStatus;
@@ -25,10 +26,26 @@ pub(crate) fn absence_note(text: &'static str) -> AnyView {
         .into_any()
 }
 
+/// The parts of the cluster that a live mirror does not show.
+pub(crate) fn blind_spots() -> AnyView {
+    let cluster = expect_context::<ClusterState>();
+    let notes = Memo::new(move |_| {
+        let info = cluster.info.read();
+        let info = info.as_ref()?;
+        let private = info.has_private_znodes.then_some(notice::PRIVATE_ZNODES);
+        let notes: Vec<&str> =
+            private.into_iter().chain(info.fallback.map(|_| notice::FALLBACK_EFFECT)).collect();
+        (!notes.is_empty()).then(|| notes.join(" "))
+    });
+    let note =
+        |notes: String| view! { <p class="quiet footnote blind-spots" data-testid="blind-spots">{notes}</p> };
+    dynamic(move || notes.get().map(note)).into_any()
+}
+
 fn with_evidence(claim: impl Fn() -> AnyView + Send + 'static) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     dynamic(move || match (cluster.has_evidence.get(), cluster.unavailable.get()) {
-        (true, _) => claim(),
+        (true, _) => view! { {claim()} {blind_spots()} }.into_any(),
         (false, true) => loading_state_of(|| None, 6),
         (false, false) => empty_state(Icon::WARN, "No live data", text::NO_EVIDENCE_BODY),
     })

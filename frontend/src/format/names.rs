@@ -44,7 +44,8 @@ pub fn identity_name(identity: Option<&str>) -> Option<String> {
 
 /// The client's own name, its address, its session or its znode.
 pub fn member_name(member: &Member) -> String {
-    client_name(member.identity.as_deref(), member.client.as_ref(), member.session, &member.name)
+    let unnamed = if member.has_stat() { &member.name } else { "owner unknown" };
+    client_name(member.identity.as_deref(), member.client.as_ref(), member.session, unnamed)
 }
 
 pub fn contender_name(contender: &RecordedContender) -> String {

@@ -9,8 +9,8 @@ use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, View, Znod
 use crate::components::{
     CopyButton, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state, command_line_copies,
     detection_note, dynamic, elapsed_with_level, error_state, keyed_rows, latest, level_class, level_mark,
-    level_of, level_of_codes, loading_state, option_control, path_links, protection_note, recipe_facts,
-    release_lock, release_member, show_more, text_of,
+    level_of, level_of_codes, loading_state, locked_chip, option_control, path_links, protection_note,
+    recipe_facts, release_lock, release_member, show_more, text_of,
 };
 use crate::format::member_name;
 use crate::pages::list::detail_head;
@@ -184,8 +184,15 @@ fn member_row(
         let held = first.then(|| lock.read().as_ref()?.held_since).flatten();
         held.or_else(|| member.read().as_ref().map(|member| member.created))
     };
-    let is_upper_bound =
-        move || holds.get() && !lock.read().as_ref().is_some_and(|lock| lock.held_seen && index.get() == 0);
+    let is_locked = Memo::new(move |_| member.read().as_ref().is_some_and(|member| !member.has_stat()));
+    let is_seen = move || index.get() == 0 && lock.read().as_ref().is_some_and(|lock| lock.held_seen);
+    // Without a stat, the tenure may be longer or shorter than the time since the znode was first seen.
+    let since = move || since().filter(|_| !(holds.get() && is_locked.get()) || is_seen());
+    let bound = move || match (holds.get(), is_locked.get()) {
+        (true, false) if !is_seen() => Some(("≤ ", text::HELD_NOT_SEEN)),
+        (false, true) => Some(("≥ ", text::FIRST_SEEN)),
+        _ => None,
+    };
     let state_word = move || {
         let kind = lock.read().as_ref().map(|lock| lock.kind);
         match member.read().as_ref().map(|member| member.state) {
@@ -209,6 +216,7 @@ fn member_row(
             view! { <span class="mono session"><a href=href>{session.clone()}</a> <CopyButton value=session what="session ID"/></span> },
         )
     };
+    let has_session = move || member.read().as_ref().is_some_and(|member| member.session.is_some());
     let client = move || {
         member.read().as_ref().and_then(|member| member.client.clone()).map(|client| format!("@ {client}"))
     };
@@ -249,14 +257,16 @@ fn member_row(
                 <span class="mono soft">{dynamic(client)}</span>
                 {dynamic(move || mode().map(|mode| view! { <span class="chip">{mode}</span> }))}
             </span>
-            <span class="span num" title=move || is_upper_bound().then_some(text::HELD_NOT_SEEN)>
+            <span class="span num" title=move || bound().map(|(_, hint)| hint)>
                 <span class="quiet">{dynamic(state_word)}" "</span>
-                {dynamic(move || is_upper_bound().then_some("≤ "))}
+                {dynamic(move || bound().map(|(sign, _)| sign))}
                 {elapsed_with_level(since, level)}
             </span>
             {dynamic(session)}
+            {dynamic(move || (is_locked.get() && !has_session()).then(|| view! { <span class="session">{locked_chip()}</span> }))}
             {dynamic(watched)}
             {dynamic(release_button)}
+            {dynamic(move || (is_locked.get() && has_session()).then(|| view! { <span class="member-problems">{locked_chip()}</span> }))}
             {dynamic(own_findings)}
         </li>
     }

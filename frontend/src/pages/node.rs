@@ -16,8 +16,8 @@ pub(crate) use self::export::export_dialog;
 use crate::api::ApiError;
 use crate::browser::latest_response;
 use crate::components::{
-    CopyButton, Icon, absence_state, age, command_line_copies, dynamic, error_state, loading_state,
-    local_time, path_links, section,
+    CopyButton, Icon, absence_state, age, command_line_copies, dynamic, error_state, footnote, loading_state,
+    local_time, path_links, section, when,
 };
 use crate::format::{format_number, format_size};
 use crate::pages::events;
@@ -64,6 +64,8 @@ pub(crate) fn node_panel(
     let editor = Editor::new(fetched);
     let is_deleted = Signal::derive(move || state.get() == Some(false));
     let load_rest = Callback::new(move |()| max_bytes.set(api::MAX_DATA_BYTES));
+    // ZooKeeper sends no events about a znode without READ permission.
+    let has_events = move || stat.get().is_none_or(|stat| stat.is_known());
     let body = move || match state.get() {
         None => loading_state(view, 8),
         Some(false) => absence_state(Icon::TREE, "Znode not found", text::NO_NODE_BODY),
@@ -71,7 +73,7 @@ pub(crate) fn node_panel(
             {dynamic(move || node.read().as_ref().map(|node| recognised_links(router, node)))}
             {children_table(directory.clone())}
             {data::data_section(node, fetched, load_rest, edit_button(editor, load_rest))}
-            {section("Stat", (), dynamic(move || stat.get().map(|stat| stat_table(&stat))))}
+            {section("Stat", (), dynamic(move || stat.get().map(|stat| stat_section(&stat))))}
             {acl::acl_section(fetched)}
         }
         .into_any(),
@@ -89,7 +91,7 @@ pub(crate) fn node_panel(
             {editor_section(editor, is_deleted)}
             {dynamic(body)}
             {values::values_section(znode.clone(), fetched, is_deleted)}
-            {events::recent_events("Recent events", znode, 8)}
+            {when(has_events, move || events::recent_events("Recent events", znode.clone(), 8))}
         </div>
     }
     .into_any()
@@ -114,6 +116,10 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
         }
     });
     view! { {own_recipe} {parent_recipe} }
+}
+
+fn stat_section(stat: &Stat) -> AnyView {
+    if stat.is_known() { stat_table(stat).into_any() } else { footnote(text::STAT_WITHHELD) }
 }
 
 fn stat_table(stat: &Stat) -> impl IntoView + use<> {

@@ -5,8 +5,8 @@ use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{Finding, Queue, Severity, View, ZnodePath};
 
 use crate::components::{
-    Icon, absence_note, dynamic, icon, keyed_rows, latest, level_class, level_mark, level_of, loading_state,
-    path_text, section, text_of, when, worst_level,
+    Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark, level_of,
+    loading_state, path_text, section, text_of, when, worst_level,
 };
 use crate::format::{Level, format_number, format_rate};
 use crate::pages::contention::contention_section;
@@ -32,6 +32,7 @@ pub(crate) fn Overview() -> impl IntoView {
             {when(move || !deadlocks.read().is_empty(), move || view! {
                 <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, true)}</section>
             })}
+            {blind_spots()}
             {contention_section(summary)}
             {queue_section(summary)}
             {dynamic(move || findings.with(|findings| finding_section(findings)))}

@@ -16,11 +16,11 @@ use crate::browser::has_modifier;
 use crate::components::{
     FilterField, Icon, ListHandle, REPLAY, REQUEUE, absence_state, age, countdown, detection_note, dynamic,
     elapsed, empty_state, error_state, figure, finding_list, icon, item_button, latest, level_mark, level_of,
-    loading_state, local_and_utc, name_text, no_matches, path_links, path_suffix, protection_note,
-    recipe_disabled_reason, recipe_facts, text_of,
+    loading_state, local_and_utc, lower_bound_sign, name_text, no_matches, path_links, path_suffix,
+    protection_note, recipe_disabled_reason, recipe_facts, text_of, when,
 };
 use crate::format::{
-    UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
+    UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size, or_unknown,
 };
 use crate::pages::deadlocks::session_link;
 use crate::pages::list::{FIRST_ROWS, MAX_ROWS, detail_head, grid, load_more_rows};
@@ -196,6 +196,7 @@ fn head(context: QueueContext, keys: Memo<Vec<String>>, is_dead_letter_queue: bo
 fn data_preview(item: &Item) -> String {
     match &item.dead_letter_origin {
         Some(origin) => escape_invisible(&origin.reason),
+        None if !item.has_stat() => "no read access".to_owned(),
         None => format_preview(&item.preview.0),
     }
 }
@@ -298,10 +299,11 @@ fn row(
             <span class="c-place right num quiet" role="gridcell">{dynamic(move || format_number(index.get() as u64 + 1))}</span>
             <span class="c-name mono" role="gridcell" >{dynamic(finding_mark)} {name_text(&name)} {dynamic(chips)}</span>
             <span class="c-age right" role="gridcell">
+                {lower_bound_sign(move || item.read().as_ref().is_some_and(|item| !item.has_stat()))}
                 {elapsed(move || item.read().as_ref().map(|item| item.created))}
                 <span class="only-narrow quiet">" ago"</span>
             </span>
-            <span class="c-size right num" role="gridcell">{text_of(item, |item| format_size(u64::from(item.size)))}</span>
+            <span class="c-size right num" role="gridcell">{text_of(item, |item| or_unknown(item.has_stat().then(|| format_size(u64::from(item.size)))))}</span>
             <span class="c-preview mono soft" role="gridcell"><span class="cut">{text_of(item, data_preview)}</span></span>
             <span class="c-taken mono" role="gridcell">
                 {dynamic(taken)}
@@ -364,6 +366,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
         Some(view! { <p class="warn">{error}</p> })
     };
     let gone = Memo::new(move |_| item.with(Option::is_none));
+    let is_locked = Memo::new(move |_| item.read().as_ref().is_some_and(|item| !item.has_stat()));
     let (label, title, menu_name) = (name.clone(), name.clone(), name.clone());
     let origin = Memo::new(move |_| item.read().as_ref()?.dead_letter_origin.clone());
     view! {
@@ -383,7 +386,8 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
             </p>
             {dynamic(failed)}
             {dynamic(move || origin.get().map(|origin| dead_letter_facts(&origin)))}
-            {data_view(Signal::derive(data), Some(load))}
+            {when(move || is_locked.get(), || view! { <p class="warn footnote">{text::NOT_READABLE}</p> })}
+            {when(move || !is_locked.get(), move || data_view(Signal::derive(data), Some(load)))}
         </aside>
     }
 }

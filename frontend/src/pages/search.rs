@@ -38,7 +38,9 @@ const COLUMNS: &[Column<Arc<SearchMatch>>] = &[
     Column::new("c-path mono", "Path", |found| match_path(&found)),
     Column::new("c-data mono soft fill", "Data", |found| found.data.as_ref().map(excerpt).into_any()),
     Column::new("c-size num right quiet", "Size", |found| {
-        format_size(u64::try_from(found.size).unwrap_or(0)).into_any()
+        // Znodes without a stat have neither a time nor a size.
+        let is_known = found.changed.0 > 0 || found.size > 0;
+        is_known.then(|| format_size(u64::try_from(found.size).unwrap_or(0))).into_any()
     }),
     Column::new("c-changed num right quiet", "Changed", |found| {
         // ZooKeeper's own znodes have no time.

@@ -6,8 +6,8 @@ use zooscope_protocol::{ClientInfo, Session, SessionId, SessionSource, SourceKin
 
 use crate::components::{
     CopyButton, Icon, absence_note, absence_state, dynamic, elapsed, error_state, evict_button, figure, icon,
-    keyed_rows, latest, level_mark, loading_state, path_text, release_membership, section, session_expiry,
-    show_more, text_of,
+    keyed_rows, latest, level_mark, loading_state, lower_bound_sign, path_text, release_membership, section,
+    session_expiry, show_more, text_of,
 };
 use crate::format::{Level, format_duration, format_number, identity_name, or_unknown};
 use crate::pages::list::detail_head;
@@ -131,6 +131,7 @@ fn membership_section(
                 {dynamic(blocked)}
                 <span class="queued soft">
                     {if holding { "queued" } else { "waiting for" }} " "
+                    {lower_bound_sign(move || membership.read().as_ref().is_some_and(|membership| !membership.member.has_stat()))}
                     {elapsed(move || membership.read().as_ref().map(|membership| membership.member.created))}
                     {holding.then_some(" ago")}
                 </span>

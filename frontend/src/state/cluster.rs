@@ -1,7 +1,7 @@
 //! The cluster of the current page.
 
 use leptos::prelude::*;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, View};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, View, notice};
 
 use crate::connection_status::ConnectionStatus;
 use crate::state::stream::ClusterUnavailable;
@@ -31,6 +31,9 @@ impl ClusterState {
             match status.get() {
                 ConnectionStatus::Live(_) if read_only => {
                     Some("Read-only mode: actions are disabled.".to_owned())
+                }
+                ConnectionStatus::Live(_) if info.read().as_ref().is_some_and(ClusterInfo::is_keeper) => {
+                    Some(notice::KEEPER_ACTIONS.to_owned())
                 }
                 ConnectionStatus::Live(_) => user
                     .freeze_reason()

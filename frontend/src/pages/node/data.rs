@@ -35,7 +35,8 @@ pub(super) fn data_section(
     };
     let readable = Memo::new(move |_| node.read().as_ref().is_none_or(|node| node.readable));
     let length = move || {
-        node.read().as_ref().map(|node| format_size(u64::try_from(node.stat.data_length).unwrap_or(0)))
+        let stat = Some(node.read().as_ref()?.stat).filter(|stat| stat.is_known())?;
+        Some(format_size(u64::try_from(stat.data_length).unwrap_or(0)))
     };
     let download = move || {
         let path = node.read().as_ref().filter(|node| node.readable)?.path.to_string();

@@ -69,7 +69,13 @@ fn changes(
         Ok(earlier) => (earlier, None),
         Err(error) => (Vec::new(), Some(error)),
     };
-    let all: Vec<ZnodeValue> = node.as_ref().map(current_value).into_iter().chain(earlier).collect();
+    let all: Vec<ZnodeValue> = node
+        .as_ref()
+        .filter(|node| node.stat.is_known())
+        .map(current_value)
+        .into_iter()
+        .chain(earlier)
+        .collect();
     // Each value with the one that it replaced.
     let is_selected = |pair: &[ZnodeValue]| {
         selected.is_some_and(|previous_zxid| (pair[1].mzxid..pair[0].mzxid).contains(&previous_zxid))

@@ -7,7 +7,7 @@ use zooscope_protocol::Child;
 use super::menu::menu_button;
 use super::{TreeDialog, TreeState};
 use crate::browser::{set_focus, sibling};
-use crate::components::{Icon, dynamic, highlight_class, icon, latest};
+use crate::components::{Icon, dynamic, highlight_class, icon, latest, locked_chip};
 use crate::format::{format_size, recipe_summary, short_session};
 use crate::lists::{ancestors, parent_path};
 use crate::router::{Page, Router};
@@ -114,7 +114,7 @@ fn chips(child: &Child) -> AnyView {
     let owner = child.session.map(|session| {
         view! { <span class="chip" title=session.to_string()>"ephemeral " {short_session(session)}</span> }
     });
-    let refused = (!child.readable).then(|| view! { <span class="chip warn">"no read access"</span> });
+    let refused = (!child.readable).then(locked_chip);
     let recipe = child.recipe.as_ref().map(|recipe| {
         view! { <span class="chip accent" title=recipe.to_string()>{recipe_summary(recipe)}</span> }
     });

@@ -8,7 +8,7 @@ use super::sort_order;
 use crate::components::{
     ListHandle, dynamic, elapsed, highlighted, latest, rows_box, section, text_of, when,
 };
-use crate::format::{UNKNOWN, escape_invisible, format_preview, format_size};
+use crate::format::{UNKNOWN, escape_invisible, format_preview, format_size, or_unknown};
 use crate::lists::join_path;
 use crate::pages::list::{
     Column, FIRST_ROWS, Row, cells, column_titles, grid, load_more_rows, row_attributes, truncated_note,
@@ -23,22 +23,25 @@ const COLUMNS: &[Column<Row<Child>>] = &[
     }),
     Column::new("c-value fill mono soft", "Value", |child| text_of(child, value).into_any()),
     Column::new("c-size right num", "Size", |child: Row<Child>| {
-        text_of(child, |child| format_size(child.subtree_bytes)).into_any()
+        text_of(child, |child| or_unknown(child.has_stat().then(|| format_size(child.subtree_bytes))))
+            .into_any()
     })
     .hint("With everything below it"),
     Column::new("c-version right num", "Version", |child: Row<Child>| {
-        highlighted(child, |child| child.version.to_string())
+        highlighted(child, |child| or_unknown(child.has_stat().then(|| child.version.to_string())))
     })
     .narrow("version ", ""),
     Column::new("c-changed right", "Changed", |child: Row<Child>| {
-        let changed = move || child.read().as_ref().map(|child| child.modified);
-        view! { {elapsed(changed)} " ago" }.into_any()
+        let changed =
+            move || child.read().as_ref().filter(|child| child.has_stat()).map(|child| child.modified);
+        view! { {elapsed(changed)} {dynamic(move || changed().map(|_| " ago"))} }.into_any()
     }),
 ];
 
 fn value(child: &Child) -> String {
     match &child.value {
         Some(value) if child.readable => format_preview(&value.0),
+        _ if !child.readable => "no read access".to_owned(),
         _ => UNKNOWN.to_owned(),
     }
 }
