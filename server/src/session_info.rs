@@ -44,8 +44,9 @@ use server::{OwnSession, ServerAnswer};
 pub const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The shortest time between two queries for watches.
 pub const WATCHES_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest time between two queries for the owners of unreadable znodes.
+/// The shortest time between two queries for the owners of unreadable znodes. A slow `dump` gets a longer pause, by this factor.
 const OWNERS_INTERVAL: Duration = Duration::from_secs(1);
+const OWNERS_PAUSE_FACTOR: u32 = 10;
 /// The shortest time between two queries for the watches of directories that may be locks.
 const CANDIDATES_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_CANDIDATES: usize = 64;
@@ -83,6 +84,7 @@ pub struct SessionPoller {
     /// Why the watches of a server are unknown, by its name.
     watch_errors: BTreeMap<String, String>,
     owners_at: Option<ClockReading>,
+    owners_interval: Duration,
     /// With the time of their query.
     owners: (Timestamp, BTreeMap<ZnodePath, SessionId>),
     candidates_at: Option<Instant>,
@@ -122,6 +124,7 @@ impl SessionPoller {
             watches: BTreeMap::new(),
             watch_errors: BTreeMap::new(),
             owners_at: None,
+            owners_interval: OWNERS_INTERVAL,
             owners: Default::default(),
             candidates_at: None,
             candidate_rounds: 0,
@@ -137,7 +140,9 @@ impl SessionPoller {
                 self.query_servers(due).await;
                 continue;
             }
-            if requested.owners && self.owners_at.is_none_or(|at| at.instant.elapsed() >= OWNERS_INTERVAL) {
+            if requested.owners
+                && self.owners_at.is_none_or(|at| at.instant.elapsed() >= self.owners_interval)
+            {
                 self.query_owners().await;
                 continue;
             }
@@ -182,7 +187,7 @@ impl SessionPoller {
         let intervals = requested.locks.iter().map(|path| self.watches_interval(requested, path));
         let watches = intervals.filter_map(|interval| Some(self.watches_at? + interval));
         let discard = sessions_at.filter(|_| self.has_report()).map(|at| at + MAX_AGE);
-        let owners = self.owners_at.filter(|_| requested.owners).map(|at| at.instant + OWNERS_INTERVAL);
+        let owners = self.owners_at.filter(|_| requested.owners).map(|at| at.instant + self.owners_interval);
         watches.chain(sessions).chain(owners).chain(discard).min()
     }
 
@@ -293,7 +298,10 @@ impl SessionPoller {
         let unreadable = self.start_owners_query();
         let Some(source) = self.owners_source() else { return };
 
-        if let Some(dump) = self.ensemble.dump(source, &unreadable).await {
+        let started = Instant::now();
+        let dump = self.ensemble.dump(source, &unreadable).await;
+        self.owners_interval = OWNERS_INTERVAL.max(started.elapsed() * OWNERS_PAUSE_FACTOR);
+        if let Some(dump) = dump {
             self.store_owners(dump.owners);
             self.publish();
         }
