@@ -199,6 +199,18 @@ impl VisibleCluster {
         self.cluster.recorder.gap_at(at)
     }
 
+    /// Why the console shows no lock or queue at a path. `what` is `lock` or `queue`.
+    pub fn explain_missing(&self, what: &str, path: &ZnodePath) -> String {
+        let is_unreadable = self.revision().record(path).is_some_and(|record| !record.readable);
+        if is_unreadable && self.visibility.can_see_data(path) {
+            format!(
+                "the console has no READ permission for `{path}`, so it cannot see whether it is a {what}"
+            )
+        } else {
+            format!("no {what} is recognised at `{path}`")
+        }
+    }
+
     pub fn recorded_period(&self) -> RecordedPeriod {
         self.cluster.recorder.period()
     }

@@ -92,7 +92,7 @@ pub(super) async fn get(
     Query(LockQuery { path, at }): Query<LockQuery>,
 ) -> Result<Json<LockBody>, Problem> {
     let path = parse_path(&path)?;
-    let no_lock = || Problem::new(RefusalCode::NoLock, format!("no lock is recognised at `{path}`"));
+    let no_lock = || Problem::new(RefusalCode::NoLock, cluster.explain_missing("lock", &path));
     // Don't query watches unless the path is a lock.
     cluster.revision_at(at).await?.lock(&path, 0).ok_or_else(no_lock)?;
     let revision = cluster.revision_for(&View::Lock { path: path.clone() }, at).await?;

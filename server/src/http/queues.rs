@@ -36,7 +36,7 @@ pub(super) async fn get(
 ) -> Result<Json<QueueBody>, Problem> {
     let path = parse_path(&text)?;
     let revision = cluster.revision();
-    let queue = revision.queue(&path).ok_or_else(|| no_queue(&path))?;
+    let queue = revision.queue(&path).ok_or_else(|| no_queue(&cluster, &path))?;
     let because = Some(revision.queue_detection_reason(&path));
     Ok(Json(QueueBody { because, ..QueueBody::at(queue, clock::now()) }))
 }
@@ -57,7 +57,7 @@ pub(super) async fn items(
     let path = parse_path(&query.path)?;
     let limit = parse_limit(query.limit, 100)?;
     let revision = cluster.revision();
-    let queue = revision.queue(&path).ok_or_else(|| no_queue(&path))?;
+    let queue = revision.queue(&path).ok_or_else(|| no_queue(&cluster, &path))?;
     let mut items = revision.items_after(&path, query.after.as_deref(), limit + 1);
     let has_more = items.len() > limit;
     items.truncate(limit);
@@ -70,6 +70,6 @@ pub(super) async fn items(
     }))
 }
 
-fn no_queue(path: &ZnodePath) -> Problem {
-    Problem::new(RefusalCode::NoQueue, format!("no queue is recognised at `{path}`"))
+fn no_queue(cluster: &VisibleCluster, path: &ZnodePath) -> Problem {
+    Problem::new(RefusalCode::NoQueue, cluster.explain_missing("queue", path))
 }
