@@ -8,6 +8,7 @@ use futures::StreamExt as _;
 use harness::ensemble::{Ensemble, Topology};
 use harness::history::{LOCK, sessions_at, wait_for_recording};
 use harness::private::{contend, wait_for_order};
+use harness::proxy::Proxy;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::Value;
@@ -132,6 +133,24 @@ async fn restored_server_is_reported_and_the_past_stays_right() {
     .await;
     let ends_before_next = holds.windows(2).all(|pair| pair[0].1.is_some_and(|ended| ended <= pair[1].0));
     assert!(ends_before_next, "{holds:?}");
+}
+
+#[tokio::test]
+async fn move_from_a_new_leader_to_a_follower_is_no_rollback() {
+    // A local session is no transaction, so only the leader reports the new epoch.
+    let options = Options { extra: vec!["localSessionsEnabled=true".to_owned()], ..Ensemble::options() };
+    let ensemble = Ensemble::start(options).await;
+    let ([follower, _], leader) = (ensemble.followers().await, ensemble.leader().await);
+    let first = Proxy::start(&ensemble.servers[leader].connect()).await;
+    let second = Proxy::start(&ensemble.servers[follower].connect()).await;
+    second.cut();
+    let console = Console::start_live(&format!("{},{}", first.connect(), second.connect())).await;
+    let session = console.cluster_info().await.info.session;
+
+    second.heal();
+    first.cut();
+    let is_back = |info: &ClusterInfo| info.status == ClusterStatus::Live && info.session != session;
+    assert_eq!(wait_for_info(&console, "the mirror is live again", is_back).await.rollback, None);
 }
 
 #[tokio::test]

@@ -243,7 +243,9 @@ impl Follower {
         // A read-only server may just be behind the quorum.
         let has_quorum = active.reader.session.connection_state() == ConnectionState::Connected;
         let (from, to) = (self.last_zxid, active.first_zxid);
-        if has_quorum && (to < from || has_older_znode(before, after, &differences)) {
+        // After an election, only the leader reports the new epoch until its first transaction.
+        let is_transaction = from.0 as u32 != 0;
+        if has_quorum && ((is_transaction && to < from) || has_older_znode(before, after, &differences)) {
             tracing::warn!(cluster = self.cluster.name, %from, %to, "ZooKeeper went back to an earlier state");
             note.push_str(&format!("; ZooKeeper went back to an earlier state, from zxid {from} to {to}"));
             self.writer.info.rollback = Some(Rollback { at: clock::now(), from, to });
