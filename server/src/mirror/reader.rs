@@ -20,8 +20,6 @@ use crate::zookeeper::{ChildWatch, Error, Reaction, Read, ReadResult, SessionHan
 
 /// The maximum number of reads in one batch.
 const MAX_READS: usize = 1_000;
-/// The same if each read is a request of its own. A server stops reading at 1,000 open requests (`globalOutstandingLimit`).
-const MAX_SINGLE_READS: usize = 50;
 /// The maximum number of bytes of paths in one batch. ZooKeeper closes the connection if a request is larger than 1 MiB.
 const MAX_REQUEST_BYTES: usize = 256 * 1024;
 /// The expected length of a child's name: a sequential name with a GUID.
@@ -58,7 +56,7 @@ pub(super) struct Listing {
 
 impl Reader {
     pub(super) fn new(session: SessionHandle, limits: ReadLimits) -> Self {
-        let max_reads = if session.has_multi_read() { MAX_READS } else { MAX_SINGLE_READS };
+        let max_reads = if session.has_multi_read() { MAX_READS } else { limits.max_single_reads() };
         Self {
             session,
             dirty: DirtyPaths::default(),

@@ -68,6 +68,11 @@ impl ReadLimits {
         ((self.bytes_per_second / self.requests_per_second) as usize).clamp(min, max)
     }
 
+    /// The size of a batch in which each read is a request of its own. It delays the next batch by a tenth of a second at most.
+    pub(super) fn max_single_reads(&self) -> usize {
+        ((self.requests_per_second / 10.0) as usize).clamp(1, 50)
+    }
+
     /// How long background work must take for these reads to stay within its share of the configured rates.
     pub(super) fn background_time(&self, requests: usize, bytes: usize) -> Duration {
         /// Each of the two pollers and each large directory gets this much. Changes have the rest.
