@@ -6,7 +6,7 @@ use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::Value;
 use zookeeper_client::{Client, CreateMode};
 use zooscope_protocol::api::ZnodeValue;
-use zooscope_protocol::{Action, ClusterStatus, RefusalCode};
+use zooscope_protocol::{Action, ClusterStatus, RefusalCode, SessionId};
 
 async fn start(options: Options) -> (Fixture, Client) {
     let fixture = Fixture::start_with(options, "").await;
@@ -102,6 +102,32 @@ async fn private_lock_without_dump_is_no_warning() {
 }
 
 #[tokio::test]
+async fn private_holder_keeps_its_age_until_it_is_replaced() {
+    const LOCK: &str = "/ha/ActiveStandbyElectorLock";
+    let (fixture, first) = start(zookeeper::options()).await;
+    let (console, second) = (&fixture.console, private::client(&fixture.zookeeper.connect()).await);
+    let wait_for_owner = async |client: &Client| {
+        let owner = Some(SessionId(client.session_id().0));
+        console.wait_for_lock(LOCK, |lock| lock.holders[0].session == owner).await
+    };
+    zookeeper::put(&first, "/ha", b"").await;
+    first.create(LOCK, b"", &private::options(CreateMode::Ephemeral)).await.unwrap();
+    let before = wait_for_owner(&first).await;
+    assert!(!before.held_seen, "no event has shown when it was acquired");
+
+    first.create("/ha/ActiveBreadCrumb", b"", &private::options(CreateMode::Persistent)).await.unwrap();
+    wait_for_children(console, "/ha", &[("ActiveBreadCrumb", false), ("ActiveStandbyElectorLock", false)])
+        .await;
+    assert_eq!(wait_for_owner(&first).await.held_since, before.held_since);
+
+    let mut replacement = second.new_multi_writer();
+    replacement.add_delete(LOCK, None).unwrap();
+    replacement.add_create(LOCK, b"", &private::options(CreateMode::Ephemeral)).unwrap();
+    replacement.commit().await.unwrap();
+    assert!(wait_for_owner(&second).await.held_since > before.held_since);
+}
+
+#[tokio::test]
 async fn lock_follows_after_its_acls_are_tightened() {
     let (fixture, owner) = start(zookeeper::options()).await;
     let console = &fixture.console;
@@ -120,6 +146,8 @@ async fn lock_follows_after_its_acls_are_tightened() {
         console.lock("/lock").await.map_or(Ok(()), Err)
     })
     .await;
+    let problem = console.get("/clusters/test/locks/at?path=/lock").await.problem();
+    assert!(problem.detail.contains("no READ permission"), "{problem:?}");
     owner.delete(&waiter, None).await.unwrap();
     loosen(&owner, "/lock").await;
     wait_for_order(console, "/lock", &[last]).await;

@@ -68,7 +68,8 @@ pub(crate) struct QueueFlow {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct HeadItem {
-    czxid: Zxid,
+    /// The czxid, which a private item lacks, and the sequence number.
+    id: (Zxid, Option<i32>),
     /// When it was first seen at the head, and how many items had left the queue by then.
     since: Timestamp,
     deleted: u32,
@@ -100,8 +101,10 @@ impl History {
     pub(crate) fn update(&mut self, change: &Change<'_>) {
         let Change { catalog, changed, .. } = *change;
         for path in changed {
+            let was_followed =
+                change.old_catalog.locks.contains_key(path) || self.idle_locks.contains_key(path);
             self.observe_idle(path, change);
-            self.observe_lock(path, change);
+            self.observe_lock(path, change, was_followed);
             self.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
             if !catalog.queues.contains_key(path) && !self.idle_queues.contains_key(path) {
                 self.flows.remove(path);
@@ -169,7 +172,7 @@ impl History {
         self.orphans.insert(path.clone(), Arc::new(orphans));
     }
 
-    fn observe_lock(&mut self, path: &ZnodePath, change: &Change<'_>) {
+    fn observe_lock(&mut self, path: &ZnodePath, change: &Change<'_>, was_followed: bool) {
         let lock = change.catalog.locks.get(path);
         let lock = lock.and_then(|lock| Some((lock, change.catalog.directory(change.tree, path)?)));
         let stalled = lock.and_then(|(lock, directory)| stalled_lease(&directory, lock, change.at));
@@ -180,11 +183,16 @@ impl History {
             self.tenures.remove(path);
             return;
         };
-        let known = self.tenures.get(path);
+        // Znodes without a czxid differ in the time at which the console first saw them.
+        let known = self
+            .tenures
+            .get(path)
+            .filter(|tenure| holder.has_stat() || holder.czxid != Zxid(0) || tenure.since >= holder.created);
         if known.is_some_and(|tenure| tenure.holder == holder.path && tenure.czxid == holder.czxid) {
             return;
         }
-        let seen = change.is_complete;
+        // No event reports a private holder, so a new lock may have been held for a while.
+        let seen = change.is_complete && (holder.has_stat() || was_followed);
         let since = if seen { change.at } else { holder.created };
         self.tenures.insert(path.clone(), Tenure { holder: holder.path, czxid: holder.czxid, since, seen });
     }
@@ -239,9 +247,9 @@ impl QueueFlow {
         if before != Some(last.deleted) || self.stalled_since.is_none() {
             self.stalled_since = Some(at);
         }
-        // Items without a stat have no czxid that would tell them apart.
-        if !first.has_stat() || self.head.is_none_or(|head| head.czxid != first.czxid) {
-            self.head = Some(HeadItem { czxid: first.czxid, since: at, deleted: last.deleted });
+        let id = (first.czxid, first.sequence);
+        if self.head.is_none_or(|head| head.id != id) {
+            self.head = Some(HeadItem { id, since: at, deleted: last.deleted });
         }
     }
 

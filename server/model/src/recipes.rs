@@ -183,7 +183,7 @@ const DOUBLE_BARRIER: Recipe = Recipe {
 /// The defaults of elections in which the leader creates a single ephemeral znode.
 const LEADER_ZNODE: Recipe = Recipe {
     structure: Structure::Lock(LockKind::Election, HolderRule::Znode { mode: LockMode::Candidate }),
-    matches: |directory| directory.znode.is_ephemeral(),
+    matches: |directory| !directory.znode.is_persistent(),
     ..Recipe::DEFAULT
 };
 

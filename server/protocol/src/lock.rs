@@ -102,7 +102,7 @@ pub struct Member {
     pub sequence: Option<i32>,
     /// The transaction that created the znode.
     pub czxid: Zxid,
-    /// The data version of the znode; -1 if ZooKeeper withholds its stat. `created` is then when the console first saw it.
+    /// The data version of the znode; -2 if ZooKeeper withholds its stat. `created` is then when the console first saw it.
     pub version: i32,
     /// The znode that its library watches while it waits.
     pub waits_for: Option<ZnodePath>,

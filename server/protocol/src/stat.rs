@@ -6,7 +6,7 @@ use crate::{SessionId, Timestamp, Zxid};
 
 /// ZooKeeper's `Stat`, with its names in JSON.
 ///
-/// Since 3.8.4 and 3.9.2, servers withhold the stat of a znode that the client may not read (ZOOKEEPER-2590). `version` is -1 then, `ctime`
+/// Since 3.8.4 and 3.9.2, servers withhold the stat of a znode that the client may not read (ZOOKEEPER-2590). `version` is -2 then, `ctime`
 /// is the latest time at which the znode can have been created, and a 0 in any other field means unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -20,7 +20,7 @@ pub struct Stat {
     pub ctime: Timestamp,
     /// When its data was last changed, by the leader's clock.
     pub mtime: Timestamp,
-    /// The number of changes of its data; -1 if ZooKeeper withholds the stat.
+    /// The number of changes of its data; -2 if ZooKeeper withholds the stat.
     pub version: i32,
     /// The number of changes of its children: creations and deletions.
     pub cversion: i32,
@@ -39,11 +39,17 @@ pub struct Stat {
 }
 
 impl Stat {
-    pub const UNKNOWN_VERSION: i32 = -1;
+    /// Not -1, which `/zookeeper/config` really has in an ensemble (observed with 3.9.5).
+    pub const UNKNOWN_VERSION: i32 = -2;
 
     /// False if ZooKeeper withholds the stat.
     pub fn is_known(&self) -> bool {
         self.version != Self::UNKNOWN_VERSION
+    }
+
+    /// Tells a znode from an earlier one at its path, also if its czxid is withheld or was given out again after a restore.
+    pub fn creation(&self) -> (Zxid, Timestamp) {
+        (self.czxid, self.ctime)
     }
 
     /// The session that owns the znode, if it is ephemeral.

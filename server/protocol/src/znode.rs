@@ -25,7 +25,7 @@ pub struct Child {
     pub session: Option<SessionId>,
     /// The transaction that created it, which distinguishes it from an earlier znode of the same name.
     pub czxid: crate::Zxid,
-    /// Its data version; -1 if ZooKeeper withholds its stat. Its times, sizes and children are then unknown.
+    /// Its data version; -2 if ZooKeeper withholds its stat. Its times, sizes and children are then unknown.
     pub version: i32,
     /// The size of its data in bytes.
     pub data_length: i32,

@@ -53,11 +53,12 @@ pub(super) struct Listings {
     not_before: HashMap<ZnodePath, Instant>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reason {
-    /// The listing sets a watch.
-    NewWatch,
-    MissedChanges,
+/// Why a directory is listed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Reason {
+    pub(super) needs_watch: bool,
+    /// The number of creations and deletions of children without an event.
+    pub(super) missed_changes: usize,
 }
 
 /// The stats of a directory before and after changes of its children.
@@ -96,8 +97,9 @@ impl Listings {
             };
 
             let reported = events.take(&path, before.pzxid, after.pzxid);
-            if reported != after.cversion.wrapping_sub(before.cversion) || current.czxid != after.czxid {
-                self.request(path.clone(), Reason::MissedChanges, now);
+            let missed_changes = after.cversion.wrapping_sub(before.cversion).abs_diff(reported) as usize;
+            if missed_changes > 0 || current.czxid != after.czxid {
+                self.request(path.clone(), Reason { missed_changes, needs_watch: false }, now);
             }
             if current.pzxid != after.pzxid {
                 self.observe(events, &path, Some(after), current);
@@ -107,7 +109,8 @@ impl Listings {
 
     pub(super) fn request(&mut self, path: ZnodePath, reason: Reason, now: Instant) {
         if let Some(known) = self.reasons.get_mut(&path) {
-            *known = reason.max(*known);
+            known.needs_watch |= reason.needs_watch;
+            known.missed_changes = known.missed_changes.saturating_add(reason.missed_changes);
             return;
         }
 
@@ -182,11 +185,14 @@ mod tests {
         let (mut listings, now) = (Listings::default(), Instant::now());
         let second = Duration::from_secs(1);
         listings.pause(directory(), second, now);
-        listings.request(directory(), Reason::MissedChanges, now);
-        listings.request(directory(), Reason::NewWatch, now);
+        listings.request(directory(), Reason { missed_changes: 2, needs_watch: false }, now);
+        listings.request(directory(), Reason { missed_changes: 0, needs_watch: true }, now);
 
         assert_eq!(listings.take_due(9, now), []);
-        assert_eq!(listings.take_due(9, now + second), [(directory(), Reason::MissedChanges)]);
+        assert_eq!(
+            listings.take_due(9, now + second),
+            [(directory(), Reason { missed_changes: 2, needs_watch: true })]
+        );
         assert!(listings.is_empty());
     }
 }

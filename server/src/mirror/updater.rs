@@ -158,7 +158,7 @@ impl<'a> Updater<'a> {
         }
 
         let with_watch = |(path, reason): (ZnodePath, Reason)| {
-            let needs_watch = reason == Reason::NewWatch || self.child_watches.contains_key(&path);
+            let needs_watch = reason.needs_watch || self.child_watches.contains_key(&path);
             ((path, needs_watch), reason)
         };
         let (directories, reasons) =
@@ -177,7 +177,7 @@ impl<'a> Updater<'a> {
             }
             Answer::Listings(reasons, listings) => {
                 for (reason, listing) in reasons.into_iter().zip(listings) {
-                    changed |= self.apply_listing(reason, listing);
+                    self.apply_listing(reason, listing);
                 }
             }
         }
@@ -214,6 +214,15 @@ impl<'a> Updater<'a> {
         let is_recreated = before.is_some_and(|before| before.czxid != after.czxid);
         if is_recreated {
             self.mark_children(&path);
+            self.remove_private_children(&path);
+        }
+
+        // A new sibling of a lock may become one.
+        let is_beside_lock = path.parent().is_some_and(|parent| self.child_watches.contains_key(&parent));
+        let is_new_directory =
+            (before.is_none() || is_recreated) && after.owner().is_none() && !has_unique_name(&path);
+        if self.writer.info.fallback.is_some() && is_beside_lock && is_new_directory {
+            self.request_watch(path.clone());
         }
 
         self.listings.observe(&self.reader.child_events, &path, before.filter(|_| !is_recreated), after);
@@ -246,6 +255,15 @@ impl<'a> Updater<'a> {
             .for_each(|child| self.reader.dirty.mark(child));
     }
 
+    /// In a recreated directory the numbers start again, so a private child cannot be told from an earlier one.
+    fn remove_private_children(&mut self, path: &ZnodePath) {
+        let children = self.writer.tree.get(path).into_iter().flat_map(Znode::children);
+        let private = children.filter(|(_, child)| !child.stat().is_known());
+        for child in private.filter_map(|(name, _)| path.child(name).ok()).collect::<Vec<_>>() {
+            self.writer.tree.remove(&child);
+        }
+    }
+
     fn put(&mut self, path: ZnodePath, record: Record) -> bool {
         match self.writer.tree.put(&path, record) {
             PutResult::Created | PutResult::Changed => true,
@@ -258,44 +276,38 @@ impl<'a> Updater<'a> {
         }
     }
 
-    /// Marks the children that may differ. Returns whether the tree has changed.
-    fn apply_listing(&mut self, reason: Reason, Listing { path, names, watch, cost }: Listing) -> bool {
+    /// Marks the children that may differ.
+    fn apply_listing(&mut self, reason: Reason, Listing { path, names, watch, cost }: Listing) {
         let dirty = &self.reader.dirty;
         self.listings.pause(path.clone(), cost, Instant::now());
         if let Some(watch) = watch {
             self.child_watches.insert(path.clone(), self.spawn_child_watch(path.clone(), watch));
         }
         let (Some(names), Some(directory)) = (names, self.writer.tree.get(&path)) else {
-            dirty.mark(path);
-            return false;
+            return dirty.mark(path);
         };
 
         let listed: BTreeSet<&str> = names.iter().map(String::as_str).collect();
         let created = listed.iter().copied().filter(|name| directory.child(name).is_none());
         let deleted = directory.children().map(|(name, _)| name).filter(|name| !listed.contains(name));
-        let mut different = created.chain(deleted).filter_map(|name| path.child(name).ok()).peekable();
-        if different.peek().is_some() {
-            dirty.mark(path.clone());
-        }
-        different.for_each(|child| dirty.mark(child));
+        let different: Vec<ZnodePath> =
+            created.chain(deleted).filter_map(|name| path.child(name).ok()).collect();
 
-        let may_have_replaced = reason == Reason::MissedChanges && listed.len() <= MAX_CHILDREN_REREAD;
-        may_have_replaced && self.reread_reusable_names(&path, &listed)
+        // A listing does not show a child that was deleted and created again, which takes two changes.
+        if reason.missed_changes >= different.len() + 2 && listed.len() <= MAX_CHILDREN_REREAD {
+            let children = listed.iter().filter_map(|name| path.child(name).ok());
+            children.filter(|child| !has_unique_name(child)).for_each(|child| dirty.mark(child));
+            self.needs_owners |= self.private_parents.contains(&path);
+        }
+        if !different.is_empty() {
+            different.into_iter().chain([path]).for_each(|path| dirty.mark(path));
+        }
     }
 
-    /// A listing does not show a child that was deleted and created again. Returns whether the tree has changed.
-    fn reread_reusable_names(&mut self, directory: &ZnodePath, names: &BTreeSet<&str>) -> bool {
-        let children = names.iter().filter_map(|name| directory.child(name).ok());
-        let mut changed = false;
-        for child in children.filter(|child| !has_unique_name(child)) {
-            if self.writer.tree.get(&child).is_some_and(|znode| !znode.stat().is_known()) {
-                self.writer.tree.put(&child, Record::private(&child, None, clock::now()));
-                self.needs_owners = true;
-                changed = true;
-            }
-            self.reader.dirty.mark(child);
+    fn request_watch(&mut self, directory: ZnodePath) {
+        if !self.child_watches.contains_key(&directory) {
+            self.listings.request(directory, Reason { needs_watch: true, missed_changes: 0 }, Instant::now());
         }
-        changed
     }
 
     fn spawn_child_watch(&self, directory: ZnodePath, watch: ChildWatch) -> AbortOnDropHandle<()> {
@@ -316,28 +328,36 @@ impl<'a> Updater<'a> {
             return;
         }
 
-        for path in self.writer.mirror.current().coordination_paths() {
-            let needs_watch = !has_recursive_watch || self.private_parents.contains(&path);
-            let is_readable = self.writer.tree.get(&path).is_some_and(Znode::readable);
-            if needs_watch && is_readable && !self.child_watches.contains_key(&path) {
-                self.listings.request(path, Reason::NewWatch, Instant::now());
-            }
+        let mut paths = self.writer.mirror.current().coordination_paths();
+        if has_recursive_watch {
+            paths.retain(|path| self.private_parents.contains(path));
+        } else {
+            // Curator's lock directories are deleted while nobody holds the lock.
+            let parents: Vec<ZnodePath> = paths.iter().filter_map(ZnodePath::parent).collect();
+            paths.extend(parents);
         }
+
+        paths.retain(|path| self.writer.tree.get(path).is_some_and(Znode::readable));
+        paths.into_iter().for_each(|path| self.request_watch(path));
     }
 
     /// Adds the owners that the servers have reported to the znodes without a stat.
     fn apply_owners(&mut self, report: &SessionReport) {
         let mut changed = false;
         for (path, owner) in &report.owners {
-            let Some(mut record) = self.writer.tree.get(path).map(|znode| znode.record().clone()) else {
+            let known = self.writer.tree.get(path).map(Znode::record);
+            // An older report may be about an earlier znode with this name.
+            let is_current =
+                |record: &&Record| has_unique_name(path) || report.owners_at >= record.stat.ctime;
+            let Some(known) = known.filter(|record| !record.stat.is_known()).filter(is_current) else {
                 continue;
             };
-            // An older report may be about an earlier znode with this name.
-            let is_current = has_unique_name(path) || report.owners_at >= record.stat.ctime;
-            if !record.stat.is_known() && is_current {
-                record.stat.ephemeral_owner = owner.0;
-                changed |= self.writer.tree.put(path, record) == PutResult::Changed;
-            }
+
+            let is_replaced = known.stat.owner().is_some_and(|known| known != *owner);
+            let mut record =
+                if is_replaced { Record::private(path, None, report.owners_at) } else { known.clone() };
+            record.stat.ephemeral_owner = owner.0;
+            changed |= self.writer.tree.put(path, record) == PutResult::Changed;
         }
 
         if changed {

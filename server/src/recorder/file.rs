@@ -127,7 +127,7 @@ impl RecordingFile {
             Some((row, before)) if is_same_version(before, znode) => self.update(row.id, before, znode)?,
             Some((row, before)) => {
                 self.end(row.id, at)?;
-                let is_same = before.record.stat.czxid == znode.record.stat.czxid;
+                let is_same = before.record.stat.creation() == znode.record.stat.creation();
                 self.insert(path, znode, if is_same { ZnodeRow { since: at, ..row } } else { new })?;
             }
         }
@@ -282,7 +282,7 @@ impl RecordingFile {
 /// Whether one row can describe both. Members of groups write their data again and again, so only the first value is kept.
 fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
     let (old, new) = (&before.record, &after.record);
-    let is_same_znode = old.stat.czxid == new.stat.czxid && old.stat.owner() == new.stat.owner();
+    let is_same_znode = old.stat.creation() == new.stat.creation() && old.stat.owner() == new.stat.owner();
     let keeps_data = after.lock.is_none() && after.recipe.is_none() && !old.data.is_empty();
     is_same_znode
         && before.recipe == after.recipe

@@ -16,7 +16,7 @@ pub struct LockRecords {
     to: Timestamp,
     pub(super) gaps: Vec<RecordingGap>,
     moment: RecordedMoment,
-    contenders: BTreeMap<(ZnodePath, Zxid), ZnodeRecord>,
+    contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
     superseded: Vec<ZnodeRecord>,
 }
@@ -56,7 +56,7 @@ impl LockRecords {
         for record in records {
             self.moment.znodes.insert(record.path.clone(), record.znode.clone());
             let ZnodeRecord { acquired, is_observed, until, end, .. } = record;
-            let key = (record.path.clone(), record.znode.record.stat.czxid);
+            let key = (record.path.clone(), record.znode.record.stat.creation());
             if self.contenders.get(&key).is_some_and(|earlier| !continues(earlier, &record)) {
                 self.superseded.extend(self.contenders.remove(&key));
             }

@@ -168,7 +168,7 @@ pub(super) const PULSAR_LEADER: Recipe = Recipe {
     layout: "`loadbalance/leader` ephemeral, with the address as JSON: its creator leads.",
     hands_off: Some("Its owner is the broker that balances Pulsar's load. Restart that broker instead."),
     directory: &["leader"],
-    matches: |directory| directory.parent_name() == "loadbalance" && directory.znode.is_ephemeral(),
+    matches: |directory| directory.parent_name() == "loadbalance" && !directory.znode.is_persistent(),
     ..LEADER_ZNODE
 };
 
@@ -180,7 +180,7 @@ pub(super) const HELIX_CONTROLLER: Recipe = Recipe {
         "Its owner is the leading controller of a Helix cluster. Restart that controller instead.",
     ),
     directory: &["LEADER"],
-    matches: |directory| directory.parent_name() == "CONTROLLER" && directory.znode.is_ephemeral(),
+    matches: |directory| directory.parent_name() == "CONTROLLER" && !directory.znode.is_persistent(),
     ..LEADER_ZNODE
 };
 

@@ -257,7 +257,7 @@ fn find_acquired(
     let still_waits =
         |waiter: &Member| matches!(state_of(&waiter.path), Some(MemberState::Waiting | MemberState::Pending));
     let joined = changes.iter().filter(|change| {
-        let contends = |znode: &RecordedZnode| (znode.lock.clone(), znode.record.stat.czxid);
+        let contends = |znode: &RecordedZnode| (znode.lock.clone(), znode.record.stat.creation());
         let (old, new) = (change.before.as_ref().map(contends), change.after.as_ref().map(contends));
         old != new && new.is_some_and(|(lock, _)| lock.is_some())
     });

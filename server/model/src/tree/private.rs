@@ -23,7 +23,10 @@ impl Record {
     }
 }
 
-/// Whether a path is never used for a second znode, because it ends with a sequence number. Claims repeat the name of their item.
+/// Whether a name ends with a sequence number, so that its directory never has a second znode of that name. Claims repeat the name of
+/// their item.
 pub fn has_unique_name(path: &ZnodePath) -> bool {
-    sequence::split(path.name()).is_some() && !path.parent().is_some_and(|parent| is_claim_directory(&parent))
+    let is_item = ["entry-", "queue-"].iter().any(|prefix| path.name().starts_with(prefix));
+    let is_claim = is_item && path.parent().is_some_and(|parent| is_claim_directory(&parent));
+    sequence::split(path.name()).is_some() && !is_claim
 }

@@ -117,16 +117,17 @@ fn lock_with_a_private_directory_is_not_shown_as_free() {
 
 #[test]
 fn holder_that_becomes_private_keeps_its_tenure() {
+    // Directories of claims have such names too.
     let mut tree = TestTree::default();
-    tree.kazoo("/lock", &[1, 2]);
+    tree.kazoo("/my-lock", &[1, 2]);
     let before = tree.revision();
-    let path = at(&tree.nth_child("/lock", 0));
+    let path = at(&tree.nth_child("/my-lock", 0));
 
     let earlier = tree.tree.get(&path).unwrap().record().clone();
     tree.tree.put(&path, Record::private(&path, Some(&earlier), Timestamp(i64::MAX)));
     let after = with_tree(&before, tree.tree.clone());
 
-    let (old, new) = (lock_at(&before, "/lock"), lock_at(&after, "/lock"));
+    let (old, new) = (lock_at(&before, "/my-lock"), lock_at(&after, "/my-lock"));
     assert_eq!((new.held_since, new.holders[0].session), (old.held_since, old.holders[0].session));
     assert!(!new.holders[0].has_stat());
     let release = Action::Release((&new.holders[0]).into());
