@@ -343,7 +343,7 @@ impl VisibleCluster {
         if !self.visibility.can_see_data(path) {
             return Err(zookeeper::Error::NoAuth);
         }
-        self.cluster.mirror.reader().ok_or(zookeeper::Error::NoAnswer)?.data(path).await
+        self.cluster.mirror.reader().ok_or(zookeeper::Error::NotConnected)?.data(path).await
     }
 
     /// Reads the ACL of a znode from ZooKeeper, within the same limits as [`Self::read_data`].
@@ -351,7 +351,7 @@ impl VisibleCluster {
         if !self.visibility.can_see(path) {
             return Err(zookeeper::Error::NoNode);
         }
-        let reader = self.cluster.mirror.reader().ok_or(zookeeper::Error::NoAnswer)?;
+        let reader = self.cluster.mirror.reader().ok_or(zookeeper::Error::NotConnected)?;
         let (mut acl, stat) = reader.acl(path).await?;
         redact_acl(&mut acl, self.role);
         Ok((acl, stat))

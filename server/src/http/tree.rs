@@ -51,7 +51,7 @@ pub(super) async fn data(
     Query(PathQuery { path }): Query<PathQuery>,
 ) -> Result<Response, Problem> {
     let path = parse_path(&path)?;
-    let node = read_node(&cluster, &path).await?;
+    let mut node = read_node(&cluster, &path).await?;
     if !cluster.revision().visibility().can_see_data(&path) {
         return Err(masked(&path));
     }
@@ -59,8 +59,8 @@ pub(super) async fn data(
         return Err(Error::NoAuth.into());
     }
     if node.truncated {
-        // ZooKeeper did not answer, and the mirror has only the start of the data.
-        return Err(Error::NoAnswer.into());
+        // The read failed, and the mirror has only the start of the data. A second one succeeds or tells why.
+        (node.data.0, node.stat) = cluster.read_data(&path).await?;
     }
     let etag = format!("\"{}-{}\"", node.stat.czxid, node.stat.version);
     if headers.get(header::IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == etag.as_bytes()) {

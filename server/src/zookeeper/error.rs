@@ -63,6 +63,9 @@ pub enum Error {
     UnknownSession,
     #[error("the connection to ZooKeeper was lost")]
     ConnectionLost,
+    /// The mirror has no session to send the request on.
+    #[error("the console is not connected to ZooKeeper; see the status of the cluster")]
+    NotConnected,
     /// The request may have been executed or not.
     #[error("ZooKeeper does not answer")]
     NoAnswer,
@@ -134,6 +137,7 @@ impl Error {
             | Self::SessionMoved
             | Self::UnknownSession
             | Self::ConnectionLost
+            | Self::NotConnected
             | Self::NoAnswer
             | Self::ServerTimeout
             | Self::System
@@ -233,5 +237,23 @@ impl From<zk::Error> for Error {
             // The client's enum is `non_exhaustive`. The arms above cover the pinned version.
             _ => Self::Client(error.to_string()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn codes_unknown_to_the_client_have_their_own_sentences() {
+        let codes = [-1, -2, -3, -4, -7, -12, -13, -14, -100, -113, -120];
+        let errors = codes.map(|code| Error::from(zk::Error::UnexpectedErrorCode(code)));
+        assert!(!errors.iter().any(|error| matches!(error, Error::UnknownCode(_))), "{errors:?}");
+        assert_eq!(errors.iter().map(Error::to_string).collect::<BTreeSet<_>>().len(), codes.len());
+
+        let future = Error::from(zk::Error::UnexpectedErrorCode(-999));
+        assert!(future.to_string().contains("-999") && !future.is_refusal(), "{future}");
     }
 }
