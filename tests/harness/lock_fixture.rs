@@ -239,6 +239,15 @@ impl LockFixture {
         })
         .await;
         assert_eq!(acquired, predicted, "{paths:?}: exactly the predicted clients acquire");
+        eventually("the mirror shows the new holders", TIMEOUT, async || {
+            let mut shown = BTreeSet::new();
+            for path in paths {
+                let holders = self.console().lock(path).await.into_iter().flat_map(|body| body.lock.holders);
+                shown.extend(holders.filter_map(|holder| Some(holder.session?.to_string())));
+            }
+            if predicted.is_subset(&shown) { Ok(()) } else { Err(shown) }
+        })
+        .await;
         // The old holder is not notified.
         assert!(clause_codes(&plan).contains(&"old_holder_not_told"), "{:?}", plan.warnings);
         let report = self.peer.report().await;
