@@ -320,5 +320,5 @@ async fn certificate_authenticates_mirror_and_actor() {
 
     let console = Console::start_configured(&format!("{secure}{ca}")).await;
     let error = connection_error(&console).await;
-    assert!(error.contains("answers"), "{error}");
+    assert!(error.contains("client certificate"), "{error}");
 }
