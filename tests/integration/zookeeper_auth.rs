@@ -139,6 +139,7 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
     let plan = console.plan(&release_action(&console.wait_for_holder("/lock").await)).await.unwrap();
     let executed = console.execute_plan(&plan, "denied").await.unwrap();
     assert_eq!(executed.outcome, Outcome::Refused, "{executed:?}");
+    assert!(executed.refusal.unwrap().detail.contains("needs READ permission for `/lock/"));
     assert_eq!(app.list_children("/lock").await.unwrap().len(), 1);
 }
 

@@ -16,8 +16,7 @@ use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::failpoint::reach;
 use super::transaction::{
-    Commit, Failure, Transaction, Verdict, VerifiedZnodes, is_known_by_name, missing_identity,
-    only_deletes_member, pipelined, read_acl, read_znodes,
+    Commit, Failure, Transaction, Verdict, VerifiedZnodes, missing_identity, pipelined, read_acl, read_znodes,
 };
 use crate::app::{App, MirroredCluster};
 use crate::audit::{AuditError, AuditLog, NO_MARKER_DETAIL, ZnodeSnapshot, describe_action, new_action};
@@ -259,7 +258,7 @@ impl Execution {
         }
     }
 
-    /// Saves the changed znodes for undo, except deleted ephemeral ones and unreadable members of locks.
+    /// Saves the changed znodes for undo, except deleted ephemeral ones.
     async fn save_changed(
         &self,
         session: &SessionHandle,
@@ -272,11 +271,7 @@ impl Execution {
         let mut snapshots = Vec::new();
         for step in &self.plan.steps {
             let (Step::Delete { path, .. } | Step::SetData { path, .. }) = step else { continue };
-            let znode = match znodes.get(path) {
-                Some(znode) => znode,
-                None if only_deletes_member(&self.plan, path) => continue,
-                None => return Err(missing_identity()),
-            };
+            let znode = znodes.get(path).ok_or_else(missing_identity)?;
             if znode.stat.owner().is_none() || !matches!(step, Step::Delete { .. }) {
                 snapshots.push(async move {
                     let acl = read_acl(session, path).await?;
@@ -402,9 +397,9 @@ impl OpenAction {
             return Ok(Err(Failure::Undecidable));
         };
         session.sync().await?;
-        for znode @ ExpectedZnode { path, czxid, .. } in plan.deleted_znodes() {
+        for ExpectedZnode { path, czxid, .. } in plan.deleted_znodes() {
             let still_exists = match session.stat(path).await {
-                Ok(stat) => stat.is_some_and(|stat| stat.czxid == *czxid || is_known_by_name(plan, znode)),
+                Ok(stat) => stat.is_some_and(|stat| stat.czxid == *czxid),
                 Err(Error::NoAuth) => true,
                 Err(error) => return Err(error),
             };

@@ -109,70 +109,26 @@ pub(super) struct VerifiedZnode {
 
 pub(super) type VerifiedZnodes = BTreeMap<ZnodePath, VerifiedZnode>;
 
-/// Reads the planned znodes. Fails if one has changed. Lock members that the console may not read are only checked.
+/// Reads the planned znodes. Fails if one has changed.
 pub(super) async fn read_znodes(session: &SessionHandle, plan: &Plan) -> Result<VerifiedZnodes, Failure> {
     let reads = plan.identities.iter().map(|expected| async move {
         let path = &expected.path;
-        match session.data(path).await {
-            Ok((data, stat)) => {
-                verify_planned(plan, expected, Some(&stat), expected.version)?;
-                Ok(Some((path.clone(), VerifiedZnode { expected: expected.clone(), data, stat })))
-            }
-            Err(Error::NoAuth) if only_deletes_member(plan, path) => {
-                verify_current(session, plan, expected, expected.version).await.map(|()| None)
-            }
-            Err(error) => Err(Failure::from(error).with_path(path)),
-        }
+        let (data, stat) = session.data(path).await.map_err(|error| read_failure(path, error))?;
+        verify_identity(expected, &stat, expected.version)?;
+        Ok((path.clone(), VerifiedZnode { expected: expected.clone(), data, stat }))
     });
-    pipelined(reads.collect()).try_filter_map(|znode| std::future::ready(Ok(znode))).try_collect().await
+    pipelined(reads.collect()).try_collect().await
 }
 
-/// Whether the plan deletes this member of a lock without needing its data. ZooKeeper checks DELETE on the directory, so this works
-/// without any permission on the member.
-pub(super) fn only_deletes_member(plan: &Plan, member: &ZnodePath) -> bool {
-    let is_touched = |step: &Step| matches!(step, Step::Touch { path, .. } if path == member);
-    matches!(plan.action, Action::Release(_) | Action::Evict(_) | Action::Cure(_))
-        && plan.deleted_znodes().any(|znode| znode.path == *member)
-        && !plan.steps.iter().any(is_touched)
-}
-
-/// Whether the plan knows a member only by its name, because the mirror may not read its stat.
-pub(super) fn is_known_by_name(plan: &Plan, znode: &ExpectedZnode) -> bool {
-    znode.czxid == Zxid::default() && only_deletes_member(plan, &znode.path)
-}
-
-async fn verify_current(
-    session: &SessionHandle,
-    plan: &Plan,
-    znode: &ExpectedZnode,
-    version: i32,
-) -> Result<(), Failure> {
-    let failed = |error| Failure::from(error).with_path(&znode.path);
-    match session.stat(&znode.path).await {
-        Ok(stat) => verify_planned(plan, znode, Some(&stat.ok_or_else(|| failed(Error::NoNode))?), version),
-        Err(Error::NoAuth) => verify_planned(plan, znode, None, version),
-        Err(error) => Err(failed(error)),
+fn read_failure(path: &ZnodePath, error: Error) -> Failure {
+    if error != Error::NoAuth {
+        return Failure::from(error).with_path(path);
     }
-}
 
-/// `stat` is `None` if the znode exists and the console may not read it.
-fn verify_planned(
-    plan: &Plan,
-    znode: &ExpectedZnode,
-    stat: Option<&Stat>,
-    version: i32,
-) -> Result<(), Failure> {
-    match stat {
-        _ if is_known_by_name(plan, znode) => Ok(()),
-        Some(stat) => verify_identity(znode, stat, version),
-        None => {
-            let path = &znode.path;
-            let detail = format!(
-                "the console needs READ permission for `{path}` to check that it has not changed; nothing was done"
-            );
-            Err(Failure::refused(RefusalCode::NoAuth, detail).with_path(path))
-        }
-    }
+    let detail = format!(
+        "the console needs READ permission for `{path}` to check that it has not changed; nothing was done"
+    );
+    Failure::refused(RefusalCode::NoAuth, detail).with_path(path)
 }
 
 pub(super) fn verify_identity(znode: &ExpectedZnode, stat: &Stat, version: i32) -> Result<(), Failure> {
@@ -304,9 +260,10 @@ impl Transaction {
     }
 
     pub(super) async fn verify_again(&self, session: &SessionHandle, plan: &Plan) -> Result<(), Failure> {
-        let checks = plan.identities.iter().map(|znode| {
-            let version = self.touched.get(&znode.path).copied().unwrap_or(znode.version);
-            verify_current(session, plan, znode, version)
+        let checks = plan.identities.iter().map(|znode| async move {
+            let stat = session.stat(&znode.path).await.and_then(|stat| stat.ok_or(Error::NoNode));
+            let stat = stat.map_err(|error| read_failure(&znode.path, error))?;
+            verify_identity(znode, &stat, self.touched.get(&znode.path).copied().unwrap_or(znode.version))
         });
         pipelined(checks.collect()).try_collect().await
     }
