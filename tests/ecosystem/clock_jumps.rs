@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use harness::history::{LOCK, block_lock, hold_lock, sessions_at, wait_for_gap, wait_for_recording};
 use harness::requirements::require_file;
 use harness::zookeeper;
-use harness::{Console, Fixture};
+use harness::{Console, Fixture, TIMEOUT};
 use serde_json::Value;
+use zookeeper_client::Client;
 use zooscope::clock;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::LockBody;
 use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod};
+use zooscope_protocol::{Action, Timestamp};
 
 const CONTENTION: &str = "/clusters/test/history/contention";
 const PERIOD: &str = "/clusters/test/history";
@@ -78,6 +79,12 @@ async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
     assert!(wait_for_recording(console).await.since <= Some(moment));
 }
 
+async fn delete_new_znode(console: &Console, client: &Client, path: &str) {
+    zookeeper::put(client, path, b"").await;
+    console.wait_until_live(TIMEOUT).await;
+    console.execute_action(&Action::Delete(console.wait_for_target(path).await)).await;
+}
+
 #[tokio::test]
 async fn start_with_a_wrong_clock_deletes_nothing() {
     let mut fixture = Fixture::start().await;
@@ -90,8 +97,11 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
     let moment = clock::now();
     assert_eq!(holders_at(console, "/before", moment).await, 1);
 
+    delete_new_znode(console, &clients[0], "/first").await;
+
     let fake_clock = FakeClock::restart(console, "+400d").await;
     wait_for_contention(console, "/before").await;
+    delete_new_znode(console, &clients[0], "/second").await;
     fake_clock.set("+0");
     let is_back = |period: &RecordedPeriod| {
         period.gaps.iter().any(|gap| gap.cause.contains("set back") && gap.until.is_some())
@@ -112,4 +122,5 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
     assert!(!period.gaps.iter().any(|gap| gap.contains(moment)), "{period:?}");
     let timeline: LockTimeline = console.get_json("/clusters/test/history/lock?path=/after").await;
     assert_eq!(timeline.contenders.len(), 2);
+    assert_eq!(clients[0].list_children("/zooscope/ops").await.unwrap().len(), 2, "both markers are kept");
 }

@@ -55,11 +55,18 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
     names.sort_unstable();
     let next = names.partition_point(|name| name.as_str() <= id);
     names.rotate_left(next);
-    let now = clock::now();
-    for path in names.iter().filter_map(|name| parent().child(name).ok()).take(MAX_PRUNED) {
-        if let Ok(Some(stat)) = session.stat(&path).await
-            && stat.ctime.millis_until(now) > MARKER_LIFETIME_MS
-        {
+
+    let mut markers = Vec::new();
+    for path in std::iter::once(path(id)).chain(names.iter().take(MAX_PRUNED).map(|name| path(name))) {
+        if let Ok(Some(stat)) = session.stat(&path).await {
+            markers.push((path, stat));
+        }
+    }
+
+    // The newest marker shows the leader's clock. One wrong clock must not expire the markers of open actions.
+    let now = markers.iter().map(|(_, stat)| stat.ctime).max().unwrap_or_default().min(clock::now());
+    for (path, stat) in markers {
+        if stat.ctime.millis_until(now) > MARKER_LIFETIME_MS {
             session.delete(&path, stat.version).await.ok();
         }
     }
