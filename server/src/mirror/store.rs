@@ -154,7 +154,7 @@ impl Mirror {
 
     /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL and no stat.
     pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, Error> {
-        let reader = self.reader().ok_or(Error::NoAnswer)?;
+        let reader = self.reader().ok_or(Error::NotConnected)?;
         let session = &reader.session;
         let acl = session.acl(path).await.ok();
         let (data, stat, readable) = match session.data(path).await {
