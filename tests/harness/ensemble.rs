@@ -61,7 +61,8 @@ impl Ensemble {
                 let mut ports = peer_ports;
                 if topology.proxied && from != to {
                     for port in &mut ports {
-                        let proxy = Proxy::start_on(host(to), &format!("{}:{port}", host(to))).await;
+                        let proxy =
+                            Proxy::start_between_servers(host(to), &format!("{}:{port}", host(to))).await;
                         *port = proxy.port();
                         links.push(Link { ends: [from, to], proxy });
                     }

@@ -3,13 +3,15 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Stops on drop.
 #[derive(Debug)]
@@ -22,6 +24,8 @@ pub struct Proxy {
 #[derive(Debug, Default)]
 struct State {
     target: String,
+    /// How long a refused connection to the target is repeated.
+    retry_period: Duration,
     /// Increased by each cut. Connections of older generations end.
     generation: watch::Sender<u64>,
     refusing: AtomicBool,
@@ -37,14 +41,21 @@ struct State {
 impl Proxy {
     /// Forwards connections to `HOST:PORT`.
     pub async fn start(target: &str) -> Self {
-        Self::start_on(Ipv4Addr::LOCALHOST.into(), target).await
+        Self::listen(Ipv4Addr::LOCALHOST.into(), target, Duration::ZERO).await
     }
 
-    /// Listens on a free port of another loopback address.
-    pub async fn start_on(host: IpAddr, target: &str) -> Self {
+    /// Listens on `host`, and waits for a target that does not listen yet.
+    ///
+    /// A follower repeats a refused connection to a new leader, but not one that is accepted and then closed. Without
+    /// the wait, elections through a proxy would fail whenever the follower is faster than the leader.
+    pub async fn start_between_servers(host: IpAddr, target: &str) -> Self {
+        Self::listen(host, target, Duration::from_secs(4)).await
+    }
+
+    async fn listen(host: IpAddr, target: &str, retry_period: Duration) -> Self {
         let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
-        let state = Arc::new(State { target: target.to_owned(), ..State::default() });
+        let state = Arc::new(State { target: target.to_owned(), retry_period, ..State::default() });
         let stop = CancellationToken::new();
         let accepting = state.clone();
         let stopping = stop.clone();
@@ -119,7 +130,7 @@ impl State {
             return;
         }
         let mut generation = self.generation.subscribe();
-        let Ok(outbound) = TcpStream::connect(&self.target).await else { return };
+        let Ok(outbound) = self.connect_to_target().await else { return };
         self.connections.fetch_add(1, Ordering::SeqCst);
         // Otherwise small messages wait up to 40 ms for an acknowledgement.
         let _ = (inbound.set_nodelay(true), outbound.set_nodelay(true));
@@ -129,6 +140,16 @@ impl State {
             () = self.forward(from_client, to_target, false) => {}
             () = self.forward(from_target, to_client, true) => {}
             _ = generation.changed() => {}
+        }
+    }
+
+    async fn connect_to_target(&self) -> std::io::Result<TcpStream> {
+        let start = Instant::now();
+        loop {
+            match TcpStream::connect(&self.target).await {
+                Err(_) if start.elapsed() < self.retry_period => tokio::time::sleep(RETRY_INTERVAL).await,
+                result => return result,
+            }
         }
     }
 

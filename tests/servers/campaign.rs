@@ -232,8 +232,11 @@ async fn live_holder_is_right_during_faults() {
             fault.happen(&mut ensemble, own, &mut random).await;
             count += 1;
 
-            // An error that the fault left behind shows once it is older than `MAX_AGE_MS`.
+            let serving = Instant::now();
             campaign.console.wait_until_live(RECOVERY_TIMEOUT).await;
+            print_line(&format!("{} live, {:.1?} after all servers served", clock::now(), serving.elapsed()));
+
+            // An error that the fault left behind shows once it is older than `MAX_AGE_MS`.
             tokio::time::sleep(Duration::from_millis(2 * MAX_AGE_MS as u64)).await;
         }
     };
