@@ -229,7 +229,7 @@ async fn invalid_recipe_in_config_exits_with_code_2() {
         (valid.replace("mutex", "semaphore"), "recipe.ours.capacity"),
         (valid.replace("mutex", "read_write"), "recipe.ours.readers"),
         (valid.replace("mutex", "priority_queue"), "recipe.ours.members"),
-        (valid.replace("mutex", "barrier"), "barrier"),
+        (valid.replace("mutex", "barrier"), "recipe.0.kind"),
         (format!("{valid}capacity = 3"), "recipe.ours.capacity"),
         (format!("{valid}identity = {{ json = 'host' }}"), "recipe.ours.identity"),
         (format!("{valid}[[recipe]]\n{valid}"), "recipe.name"),
