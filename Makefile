@@ -19,9 +19,11 @@ demo:
 
 # The tiers of tests, see tests/README.md. The tests wait for a third of their time or more, so three share two cores.
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
-TEST := RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(shell expr $(CORES) \* 3 / 2)) cargo test --locked --no-fail-fast
+THREADS := $(shell expr $(CORES) \* 3 / 2)
+TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked --no-fail-fast
 
-# Unit tests, and integration tests with ZooKeeper and kazoo. Needs no root.
+# Unit tests, and integration tests with ZooKeeper and kazoo. Needs no root. These wait for half of their time.
+test: THREADS := $(shell expr $(CORES) \* 2)
 test:
 	.ci/install test
 	cargo build --locked --bin zooscope

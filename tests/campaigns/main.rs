@@ -1,5 +1,6 @@
 //! `make test-campaigns`: long randomised tests and tests under load, with one ZooKeeper server.
 
+mod busy_queues;
 mod churn;
 mod crashes;
 mod demo;

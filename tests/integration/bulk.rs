@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use harness::bulk::bulk_request;
-use harness::queue_fixture::{child_names, count_items, create_items, requeue_action};
-use harness::{Fixture, Peer, TIMEOUT, confirmation, eventually, zookeeper};
+use harness::queue_fixture::{count_items, create_items};
+use harness::{Fixture, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope_protocol::bulk::{
     BulkAction, BulkOutcome, BulkProgress, BulkRequest, BulkState, SelectedItems, Selection,
 };
-use zooscope_protocol::{Outcome, RefusalCode, Target, Zxid};
+use zooscope_protocol::{RefusalCode, Target, Zxid};
 
 const BULK_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -99,99 +99,6 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
     let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
     assert_eq!((finished.state, finished.done, finished.left), (BulkState::Stopped, 150, 249));
     assert_eq!(count_items(&client, &["/stop/queue"]).await.len(), 400, "every item exists once");
-}
-
-/// Consumes items until the queue is empty, and returns their data. `work_time` is the time for each item.
-async fn consume_all(
-    fixture: &Fixture,
-    kazoo: &Peer,
-    queue: &str,
-    name: &str,
-    work_time: Duration,
-) -> Vec<String> {
-    let client = fixture.client().await;
-    kazoo.create_client(name, "LockingQueue", queue, json!({})).await;
-    let mut consumed = Vec::new();
-    loop {
-        match kazoo.take(name).await.as_str() {
-            Some(data) => {
-                consumed.push(data.to_owned());
-                tokio::time::sleep(work_time).await;
-                assert!(kazoo.finish(name).await, "{data}");
-            }
-            None if child_names(&client, &format!("{queue}/entries")).await.is_empty() => return consumed,
-            None => {}
-        }
-    }
-}
-
-fn assert_consumed_once(consumed: [Vec<String>; 3], count: usize) {
-    let mut consumed: Vec<String> = consumed.into_iter().flatten().collect();
-    consumed.sort();
-    let expected: BTreeSet<String> = (0..count).map(|number| format!("item {number}")).collect();
-    assert_eq!(consumed, expected.into_iter().collect::<Vec<_>>(), "every item is consumed once");
-}
-
-#[tokio::test]
-async fn bulk_skips_items_taken_by_consumers() {
-    let fixture = Fixture::start().await;
-    let kazoo = fixture.kazoo().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
-    create_items(&client, "/busy/queue/entries", "item", 300).await;
-    zookeeper::put(&client, "/busy/queue/taken", b"").await;
-    console.wait_for_items("/busy/queue", 300).await;
-    let requeue = BulkAction::Requeue { priority: None, not_before: None };
-    let plan = console.plan_bulk(&bulk_request(requeue, "/busy/queue", None)).await.unwrap();
-    let consume = |name| consume_all(&fixture, &kazoo, "/busy/queue", name, Duration::ZERO);
-    console.start_bulk(&plan.digest, &confirmation("300", "busy")).await.unwrap();
-    // Make sure that the bulk action and the consumers overlap.
-    eventually("some items are moved", BULK_TIMEOUT, async || {
-        let progress = console.bulk(&plan.digest).await;
-        if progress.done > 0 { Ok(()) } else { Err(progress.left) }
-    })
-    .await;
-    let moving = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT);
-    let (moved, first, second, third) = tokio::join!(moving, consume("a"), consume("b"), consume("c"));
-    assert_eq!((moved.failed, moved.unknown, moved.left), (0, 0, 0), "{:?}", moved.because);
-    assert!(moved.done > 0, "some items are moved: {moved:?}");
-    assert_consumed_once([first, second, third], 300);
-    let queue =
-        eventually("the queue is empty", TIMEOUT, async || match console.queue("/busy/queue").await {
-            Some(queue) if queue.queue.depth == 0 => Ok(queue),
-            other => Err(other),
-        })
-        .await;
-    assert_eq!(queue.queue.in_flight, Some(0));
-}
-
-#[tokio::test]
-async fn requeues_beside_consumers_lose_no_items() {
-    let fixture = Fixture::start().await;
-    let kazoo = fixture.kazoo().await;
-    let (console, client) = (&fixture.console, fixture.client().await);
-    create_items(&client, "/total/queue/entries", "item", 80).await;
-    zookeeper::put(&client, "/total/queue/taken", b"").await;
-    console.wait_for_items("/total/queue", 80).await;
-    let consume = |name| consume_all(&fixture, &kazoo, "/total/queue", name, Duration::from_millis(20));
-    let requeue = async {
-        let (mut moved, mut round) = (0, 0);
-        loop {
-            let mut items = console.items("/total/queue").await;
-            if items.is_empty() {
-                break moved;
-            }
-            round += 1;
-            // Alternate between items that consumers take soon, and others.
-            let index = if round % 2 == 0 { round % 7 } else { items.len() / 2 };
-            let item = items.swap_remove(index.min(items.len() - 1));
-            let Ok(plan) = console.plan(&requeue_action(&item)).await else { continue };
-            let executed = console.execute_plan(&plan, &format!("total-{round}")).await;
-            moved += usize::from(executed.is_ok_and(|executed| executed.outcome == Outcome::Done));
-        }
-    };
-    let (moved, first, second, third) = tokio::join!(requeue, consume("a"), consume("b"), consume("c"));
-    assert!(moved > 3, "{moved} items were moved");
-    assert_consumed_once([first, second, third], 80);
 }
 
 #[tokio::test]
