@@ -81,10 +81,8 @@ async fn login_time_does_not_reveal_user_names() {
             times.push(start.elapsed().as_secs_f64());
         }
     }
-    let [known, unknown] = times.map(|mut times| {
-        times.sort_by(f64::total_cmp);
-        times[TRIALS / 2]
-    });
+    // Load only adds time, so the fastest trials are the closest to the work itself.
+    let [known, unknown] = times.map(|times| times.into_iter().fold(f64::INFINITY, f64::min));
     assert!((0.6..1.67).contains(&(known / unknown)), "{known} s for known names, {unknown} s for others");
 }
 
