@@ -148,9 +148,10 @@ async fn busy_list_is_reordered_once_a_second() {
     assert!((1..=MAX_NEW_ROWS_PER_FRAME).contains(&max_new), "{max_new} new rows in one frame");
     // Count changes within half a second as one.
     let reorderings = 1 + reorder_times.windows(2).filter(|pair| pair[1] - pair[0] > 500.0).count();
-    // A late frame splits one reordering into two.
+    // A late frame splits one reordering into two, and a slow browser is still at work after the last change.
+    let browser_seconds = (reorder_times[reorder_times.len() - 1] - reorder_times[0]) / 1_000.0;
     assert!(
-        (2..=2 * took.as_secs() as usize).contains(&reorderings),
+        (2..=2 * took.as_secs_f64().max(browser_seconds) as usize).contains(&reorderings),
         "{reorderings} reorderings in {took:?}: {reorder_times:?}"
     );
     browser.close().await;
