@@ -1,11 +1,13 @@
 //! Znodes that the console may not read. ZooKeeper 3.9 sends no event about them and withholds their stat.
 
+use harness::history::wait_for_recording;
 use harness::private::{self, contend, loosen, tighten, wait_for_order};
-use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, PERSISTENT};
+use harness::zookeeper::{self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Options, PERSISTENT, kazoo_contender};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::Value;
 use zookeeper_client::{Client, CreateMode};
 use zooscope_protocol::api::ZnodeValue;
+use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::{Action, ClusterStatus, RefusalCode, SessionId};
 
 async fn start(options: Options) -> (Fixture, Client) {
@@ -85,6 +87,27 @@ async fn private_members_follow_and_get_their_owners() {
     assert_eq!(holder.identity, None);
     let refusal = console.plan(&Action::Release(holder.into())).await.unwrap_err();
     assert_eq!(refusal.code, RefusalCode::NoAuth, "{refusal:?}");
+}
+
+#[tokio::test]
+async fn waiter_behind_a_new_private_holder_never_holds() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+    wait_for_recording(console).await;
+    zookeeper::put(&owner, "/lock", b"").await;
+
+    // Only the waiter causes an event.
+    let order = [0, 1].map(|number| format!("/lock/{}", kazoo_contender(number)));
+    let mut both = owner.new_multi_writer();
+    both.add_create(&order[0], b"", &private::options(CreateMode::Ephemeral)).unwrap();
+    both.add_create(&order[1], b"", &EPHEMERAL).unwrap();
+    both.commit().await.unwrap();
+    wait_for_order(console, "/lock", &order).await;
+
+    let has_both = |timeline: &LockTimeline| timeline.contenders.len() == 2;
+    let timeline = console.wait_for_json("/clusters/test/history/lock?path=/lock", has_both).await;
+    let waiter = timeline.contenders.iter().find(|contender| contender.name == kazoo_contender(1));
+    assert_eq!(waiter.unwrap().acquired, None);
 }
 
 #[tokio::test]

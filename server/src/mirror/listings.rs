@@ -37,6 +37,13 @@ impl ChildEvents {
         events.range(from..).fold(0, |sum, (_, count)| sum.wrapping_add(*count))
     }
 
+    /// Counts like [`Self::take`], without removing anything.
+    fn count(&self, directory: &ZnodePath, from: Zxid, to: Zxid) -> i32 {
+        let all = self.0.lock();
+        let events = all.get(directory).into_iter().flat_map(|events| events.range(from..));
+        events.take_while(|(zxid, _)| **zxid < to).fold(0, |sum, (_, count)| sum.wrapping_add(*count))
+    }
+
     pub(super) fn forget(&self, directory: &ZnodePath) {
         self.0.lock().remove(directory);
     }
@@ -105,6 +112,15 @@ impl Listings {
                 self.observe(events, &path, Some(after), current);
             }
         }
+    }
+
+    /// Whether a directory with this stat may have children that neither an event nor a listing has shown yet.
+    pub(super) fn may_miss_children(&self, events: &ChildEvents, path: &ZnodePath, stat: &Stat) -> bool {
+        let lacks_events = |ChildChanges { before, .. }: &ChildChanges| {
+            events.count(path, before.pzxid, stat.pzxid) != stat.cversion.wrapping_sub(before.cversion)
+        };
+        self.reasons.get(path).is_some_and(|reason| reason.missed_changes > 0)
+            || self.unverified.get(path).is_some_and(lacks_events)
     }
 
     pub(super) fn request(&mut self, path: ZnodePath, reason: Reason, now: Instant) {

@@ -1,6 +1,6 @@
 //! Applies changes to the mirror for as long as one session lasts, and decides whether the mirror is live.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -23,8 +23,8 @@ use crate::zookeeper::{ChildWatch, ConnectionState, Error};
 /// The maximum number of paths that are read again at once.
 const MAX_PATHS_AT_ONCE: usize = 2_000;
 const MAX_LISTINGS_AT_ONCE: usize = 16;
-/// In larger directories, only the poller notices a child that was replaced under the same name.
-const MAX_CHILDREN_REREAD: usize = 1_000;
+/// Larger directories are too expensive to list or read again on suspicion. The poller notices a replaced child there.
+const MAX_SMALL_DIRECTORY: usize = 1_000;
 /// The mirror is stale while a change that it knows of has waited longer.
 const MAX_LAG: Duration = Duration::from_millis(2_250);
 const STATUS_INTERVAL: Duration = Duration::from_millis(250);
@@ -41,6 +41,8 @@ pub(super) struct Updater<'a> {
     /// Whether the tree has unpublished znodes without a known owner.
     needs_owners: bool,
     listings: Listings,
+    /// The dirty paths that a listing has found.
+    listed: HashSet<ZnodePath>,
     /// A task ends when its watch has fired. A watch is never dropped before that, because 3.4 cannot remove one.
     child_watches: HashMap<ZnodePath, AbortOnDropHandle<()>>,
     /// When the oldest change of the current read was noticed.
@@ -71,6 +73,7 @@ impl<'a> Updater<'a> {
             private_parents,
             needs_owners: false,
             listings: Listings::default(),
+            listed: HashSet::new(),
             child_watches: HashMap::new(),
             reading_since: None,
             scan: Some((scan_started, Instant::now())),
@@ -199,6 +202,11 @@ impl<'a> Updater<'a> {
             self.reader.child_events.forget(&path);
         }
 
+        let is_listed = self.listed.remove(&path);
+        if !is_listed && record.is_some() && self.postpone_member(&path) {
+            return Ok(false);
+        }
+
         match record {
             None if path.is_root() => Err(Error::NoNode),
             None => Ok(self.writer.tree.remove(&path)),
@@ -206,6 +214,23 @@ impl<'a> Updater<'a> {
             Some(_) if path.is_root() => Err(Error::NoAuth),
             Some(record) => Ok(self.put_private(path, record)),
         }
+    }
+
+    /// Leaves a new member to a listing if a private one may be ahead of it. Otherwise a waiter could seem to hold its lock.
+    fn postpone_member(&mut self, path: &ZnodePath) -> bool {
+        let Some(parent) = path.parent() else { return false };
+        let is_incomplete = self.writer.tree.get(&parent).is_some_and(|directory| {
+            directory.child_count() <= MAX_SMALL_DIRECTORY
+                && directory.readable()
+                && directory.child(path.name()).is_none()
+                && self.listings.may_miss_children(&self.reader.child_events, &parent, directory.stat())
+        });
+
+        let is_postponed = is_incomplete && has_unique_name(path);
+        if is_postponed {
+            self.listings.request(parent, Reason::default(), Instant::now());
+        }
+        is_postponed
     }
 
     fn put_readable(&mut self, path: ZnodePath, record: Record) -> bool {
@@ -294,12 +319,13 @@ impl<'a> Updater<'a> {
             created.chain(deleted).filter_map(|name| path.child(name).ok()).collect();
 
         // A listing does not show a child that was deleted and created again, which takes two changes.
-        if reason.missed_changes >= different.len() + 2 && listed.len() <= MAX_CHILDREN_REREAD {
+        if reason.missed_changes >= different.len() + 2 && listed.len() <= MAX_SMALL_DIRECTORY {
             let children = listed.iter().filter_map(|name| path.child(name).ok());
             children.filter(|child| !has_unique_name(child)).for_each(|child| dirty.mark(child));
             self.needs_owners |= self.private_parents.contains(&path);
         }
         if !different.is_empty() {
+            self.listed.extend(different.iter().cloned());
             different.into_iter().chain([path]).for_each(|path| dirty.mark(path));
         }
     }
